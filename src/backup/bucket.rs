@@ -225,13 +225,6 @@ mod tests {
     }
 
     #[test]
-    fn files_are_deleted_without_the_bulk_call() {
-        let builder = with("AWS_REGION", "eu-1").unwrap();
-        let is_disabled = builder.get_config_value(&AmazonS3ConfigKey::DisableBulkDelete);
-        assert_eq!(is_disabled.as_deref(), Some("true"));
-    }
-
-    #[test]
     fn an_unusable_variable_is_named_without_its_value() {
         for (name, value) in [
             ("AWS_ACCESS_KEY_ID", "two\nlines"),

@@ -1,4 +1,4 @@
-//! An empty object store on loopback, which can also play a proxy that answers by itself.
+//! An object store on loopback, which can also play a proxy that answers by itself.
 
 use std::{
     io::{self, BufRead, BufReader, Read, Write},
@@ -15,7 +15,8 @@ use tokio_rustls::rustls::{
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
 
-const EMPTY: &str = "<ListBucketResult></ListBucketResult>";
+use super::mock_bucket::{MockBucket, header};
+
 const SLOW_DOWN: &str = "<Error><Code>SlowDown</Code><Message>Reduce your rate</Message></Error>";
 
 /// A store whose thread ends with the tests.
@@ -34,14 +35,15 @@ impl MockStore {
         let (requests, tls) = (Arc::new(Mutex::new(Vec::new())), certificates.map(tls));
         let heads = requests.clone();
         thread::spawn(move || {
+            let mut bucket = MockBucket::default();
             for stream in listener.incoming().flatten() {
                 // A client may reject the certificate.
                 let _ = match tls.clone() {
                     Some(tls) => {
                         let stream = StreamOwned::new(ServerConnection::new(tls).unwrap(), stream);
-                        answer(stream, &heads, overloaded)
+                        answer(stream, &mut bucket, &heads, overloaded)
                     }
-                    None => answer(stream, &heads, overloaded),
+                    None => answer(stream, &mut bucket, &heads, overloaded),
                 };
             }
         });
@@ -56,19 +58,26 @@ impl MockStore {
 
 fn answer(
     stream: impl Read + Write,
+    bucket: &mut MockBucket,
     heads: &Mutex<Vec<String>>,
     overloaded: usize,
 ) -> io::Result<()> {
     let (mut stream, mut head) = (BufReader::new(stream), String::new());
     while stream.read_line(&mut head)? > 2 {}
-    heads.lock().push(head);
-    let (status, body) = match heads.lock().len() > overloaded {
-        true => ("200 OK", EMPTY),
-        false => ("503 Slow Down", SLOW_DOWN),
+    let length = header(&head, "content-length").map_or(0, |it| it.parse().unwrap());
+    let mut content = vec![0; length];
+    stream.read_exact(&mut content)?;
+    let (status, body) = if heads.lock().len() < overloaded {
+        ("503 Slow Down", SLOW_DOWN.into())
+    } else {
+        bucket.execute(&head, content)
     };
+    heads.lock().push(head);
     let (stream, length) = (stream.get_mut(), body.len());
-    let head = format!("HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: {length}");
-    stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes())?;
+    let head = format!(
+        "HTTP/1.1 {status}\r\nconnection: close\r\netag: \"1\"\r\ncontent-length: {length}\r\n\r\n"
+    );
+    stream.write_all(&[head.as_bytes(), &body].concat())?;
     stream.flush()
 }
 

@@ -8,6 +8,7 @@
 )]
 
 mod archive;
+mod mock_bucket;
 mod mock_store;
 mod object_stores;
 mod places;

@@ -13,12 +13,14 @@ use crate::support::{Cluster, free_addresses};
 /// Much less than the time for which a store is waited for, and enough for a loaded machine.
 const QUICKLY: Duration = Duration::from_secs(20);
 
-/// Returns the command that lists a bucket, without the variables of this process.
+/// Returns the command that lists a bucket.
 fn list(endpoint: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sicli"));
-    command
-        .args(["backup", "list", "s3://bucket/db"])
-        .env_clear();
+    on_bucket(Command::new(env!("CARGO_BIN_EXE_sicli")), "list", endpoint)
+}
+
+/// Completes a command of `sicli` to one for the backups in a bucket, without the variables of this process.
+fn on_bucket(mut command: Command, verb: &str, endpoint: &str) -> Command {
+    command.args(["backup", verb, "s3://bucket/db"]).env_clear();
     command
         .env("AWS_ACCESS_KEY_ID", "id")
         .env("AWS_SECRET_ACCESS_KEY", "secret");
@@ -44,6 +46,26 @@ fn line_ends_after_variables_are_ignored_and_wrong_ones_are_named() {
     );
     let error = refused(&mut list(&store.address), 2);
     assert!(error.contains("AWS_ENDPOINT_URL is not a URL"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backups_are_pruned_in_a_store_without_the_bulk_call() {
+    let store = MockStore::start(0, None);
+    let cluster = Cluster::start("backup-single-deletions", 1);
+    let mut lists = Vec::new();
+    for value in ["old", "new"] {
+        cluster
+            .client(0)
+            .put("k".into(), value.into())
+            .await
+            .unwrap();
+        run(on_bucket(cluster.sicli(), "save", &url(&store)).arg("--keep=1"));
+        let json = run(list(&url(&store)).arg("--output=json"));
+        let backups: Vec<serde_json::Value> = serde_json::from_str(&json).unwrap();
+        assert_eq!(backups.len(), 1, "{json}");
+        lists.push(backups);
+    }
+    assert_ne!(lists[0], lists[1]);
 }
 
 #[test]
