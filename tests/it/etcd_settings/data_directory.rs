@@ -7,7 +7,11 @@ use super::{
     members::{add, initial_cluster, listed},
     wait_for,
 };
-use crate::{etcd::migration::run, etcd_snapshots::restore, support::needs};
+use crate::{
+    etcd::migration::run,
+    etcd_snapshots::restore,
+    support::{Cluster, needs},
+};
 
 /// Returns the line that starts a member of its own cluster.
 fn alone(place: &Place) -> String {
@@ -117,7 +121,11 @@ fn a_missing_folder_that_may_be_a_mistake_is_refused() {
         "sisyphus force-new-cluster --node=1 --member=1={},{} --data-dir=a.etcd --discard-other-members",
         a.peer, a.client
     );
-    site.assert_refused(force, "delete the file MARKED");
+    let (code, log) = site.start(force).end();
+    assert!(
+        code == Some(1) && log.contains("delete the file MARKED"),
+        "{log}"
+    );
     fs::remove_file(dir.join("MARKED")).unwrap();
     assert_eq!(site.start(force).end().0, Some(0));
     let _process = site.start(&alone(&a));
@@ -136,4 +144,12 @@ fn the_directory_of_another_listed_member_is_refused() {
         code != Some(0) && log.contains("belongs to node 2"),
         "{log}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_sample_of_a_marked_directory_keeps_its_data() {
+    let cluster = Cluster::start_on_sample("marked");
+    let got = cluster.client(0).get("key".into(), false).await.unwrap();
+    assert_eq!(got.kv.unwrap().value, "value");
+    assert!(!cluster.data_dir(0).join("reset-1").exists());
 }
