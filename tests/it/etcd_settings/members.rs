@@ -4,7 +4,7 @@ use std::{fs, process::Command};
 
 use serde_json::Value;
 
-use super::{CLIENT_TLS, PEER_TLS, Place, Site, http, wait_for, wait_for_page};
+use super::{CLIENT_TLS, PEER_TLS, Place, Site, http, wait_for, wait_for_page, wait_for_text};
 use crate::support::{free_addresses, needs};
 
 pub(super) fn initial_cluster(scheme: &str, places: &[&Place]) -> String {
@@ -44,14 +44,7 @@ pub(super) fn add(site: &Site, url: &str, peer_url: &str, more: &str) -> String 
 
 /// Waits until the member list has `expected`, and returns it.
 pub(super) fn listed(site: &Site, url: &str, expected: &str) -> String {
-    wait_for(expected, || {
-        let list = site.etcdctl(url, "member list")?;
-        if list.contains(expected) {
-            Ok(list)
-        } else {
-            Err(list)
-        }
-    })
+    wait_for_text(expected, expected, || site.etcdctl(url, "member list"))
 }
 
 #[test]

@@ -227,6 +227,18 @@ fn wait_for<T>(what: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T 
     }
 }
 
+/// Repeats an attempt until its output contains `expected`, and returns that.
+fn wait_for_text(
+    what: &str,
+    expected: &str,
+    attempt: impl Fn() -> Result<String, String>,
+) -> String {
+    wait_for(what, || match attempt()? {
+        output if output.contains(expected) => Ok(output),
+        output => Err(output),
+    })
+}
+
 /// Sends a request without TLS. Returns the status and the body; status 0 if there is no response.
 fn http(address: &str, request: &str, host: &str) -> (u16, String) {
     let mut response = Vec::new();

@@ -52,12 +52,21 @@ fn assert_admits(site: &Site, address: &str, accepted: &str, refused: &[String])
     }
 }
 
-pub fn clients_need_a_valid_certificate(site: &Site) {
+/// Starts a member for each case: its flags, a certificate that `port` accepts, and those that it refuses.
+fn assert_certificates(site: &Site, port: fn(&Place) -> &str, cases: &[(&str, &str, &[&str])]) {
     let Some(site) = with_certificates(site) else {
         return;
     };
     let a = Place::new("a");
-    for (flags, accepted, refused) in [
+    for (flags, accepted, refused) in cases {
+        let _process = site.serve_with(&a, "https", &format!("{} {flags}", both_ports()));
+        let refused = Vec::from_iter(refused.iter().map(|name| presenting(name)));
+        assert_admits(&site, port(&a), &presenting(accepted), &refused);
+    }
+}
+
+pub fn clients_need_a_valid_certificate(site: &Site) {
+    let cases = [
         ("", "user", &["", "stranger"][..]),
         ("--client-crl-file=some.crl", "node", &["gone"]),
         (
@@ -65,11 +74,8 @@ pub fn clients_need_a_valid_certificate(site: &Site) {
             "node",
             &["elsewhere"],
         ),
-    ] {
-        let _process = site.serve_with(&a, "https", &format!("{} {flags}", both_ports()));
-        let refused = Vec::from_iter(refused.iter().map(|name| presenting(name)));
-        assert_admits(&site, &a.client, &presenting(accepted), &refused);
-    }
+    ];
+    assert_certificates(site, |place| &place.client, &cases);
 }
 
 pub fn a_certificate_names_a_user(site: &Site) {
@@ -95,11 +101,7 @@ pub fn a_certificate_names_a_user(site: &Site) {
 }
 
 pub fn peers_need_a_valid_certificate(site: &Site) {
-    let Some(site) = with_certificates(site) else {
-        return;
-    };
-    let a = Place::new("a");
-    for (flags, accepted, refused) in [
+    let cases = [
         (
             "--peer-client-cert-auth",
             "root",
@@ -117,11 +119,8 @@ pub fn peers_need_a_valid_certificate(site: &Site) {
             "elsewhere",
             &["stranger"],
         ),
-    ] {
-        let _process = site.serve_with(&a, "https", &format!("{} {flags}", both_ports()));
-        let refused = Vec::from_iter(refused.iter().map(|name| presenting(name)));
-        assert_admits(&site, &a.peer, &presenting(accepted), &refused);
-    }
+    ];
+    assert_certificates(site, |place| &place.peer, &cases);
 }
 
 /// The certificate of both ports is not valid for a client.

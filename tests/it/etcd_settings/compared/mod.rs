@@ -10,7 +10,7 @@ mod members;
 
 use std::{fs, process::Command};
 
-use super::{Place, Process, Site, wait_for};
+use super::{Place, Process, Site, wait_for, wait_for_text};
 use crate::support::needs;
 
 /// The honoured settings without an experiment, each with the reason.
@@ -129,14 +129,7 @@ impl Site {
 
     /// Repeats a request of curl until its result contains `expected`, and returns that.
     fn await_response(&self, arguments: &str, expected: &str) -> String {
-        wait_for(arguments, || {
-            let response = self.curl(arguments)?;
-            if response.contains(expected) {
-                Ok(response)
-            } else {
-                Err(response)
-            }
-        })
+        wait_for_text(arguments, expected, || self.curl(arguments))
     }
 }
 
