@@ -55,9 +55,9 @@ impl Gateway {
         command: &AdminCommand,
         context: &RequestContext,
     ) -> Result<AdminResult, RequestError> {
-        let result = self
-            .host
-            .admin_for(SHARD, command, &context.caller, self.expiry_us(context));
+        let result =
+            self.host
+                .attempt_admin(SHARD, command, &context.caller, self.expiry_us(context));
         timeout(self.remaining(context), result)
             .await
             .unwrap_or_else(|_| {

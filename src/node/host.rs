@@ -152,19 +152,10 @@ impl Node {
         result.map(WriteResult::from)
     }
 
-    /// Has the leader change members or leadership. Waits for a leader like [`write`](Node::write).
-    pub async fn admin(
-        &self,
-        shard: ShardId,
-        command: &AdminCommand,
-        expires_us: u64,
-    ) -> Result<AdminResult, RequestError> {
-        self.admin_for(shard, command, &Caller::Cluster, expires_us)
-            .await
-    }
-
-    /// Does the same if the leader finds that the caller is an administrator.
-    pub async fn admin_for(
+    /// Asks the leader once to change members or leadership, if it finds that the caller is an administrator. Waits for a
+    /// leader like [`write`](Node::write).
+    #[doc(hidden)]
+    pub async fn attempt_admin(
         &self,
         shard: ShardId,
         command: &AdminCommand,

@@ -74,7 +74,7 @@ mod progress;
 mod proposer;
 mod reads;
 pub(super) mod recovery;
-mod removal_polls;
+pub(super) mod removal_polls;
 pub(super) mod sent_answers;
 mod slow_disk;
 mod slow_writes;

@@ -4,6 +4,7 @@
 //! * [`corruption`]: repair of damaged logs.
 //! * [`full_disk`]: refused puts, and nodes that wait for space.
 //! * [`failures`]: leadership transfer, diverged replicas, loss of the majority.
+//! * [`removals`]: a removal leaves a majority that is up.
 //! * [`users`]: nodes that do not know the users yet.
 
 mod corruption;
@@ -11,6 +12,7 @@ mod damaged_files;
 mod failures;
 mod full_disk;
 mod harness;
+mod removals;
 mod serving;
 mod stalling_disk;
 mod users;

@@ -10,6 +10,7 @@ use crate::{
     node::replica::{
         group::RaftGroup,
         proposer::{Proposer, RequestStep},
+        removal_polls::UNANSWERED,
     },
     raft::{MembershipChange, MembershipError, PeerState, ReplicaStatus, TransferError},
     rpc::LeaderResult,
@@ -142,9 +143,7 @@ impl Admin {
         });
         let removed = BTreeSet::from_iter(removed);
         if !removed.iter().all(|id| group.can_do_without(*id)) {
-            return RequestStep::Busy(
-                "too few of the remaining voters have answered the leader: see `sicli cluster status`",
-            );
+            return RequestStep::Busy(UNANSWERED);
         }
         if let Some(reason) = self
             .departures
