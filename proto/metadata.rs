@@ -50,7 +50,15 @@ pub fn not_done(mut status: Status) -> Status {
 
 /// Adds the reason of a failure to its status.
 pub fn with_reason(mut status: Status, reason: &str) -> Status {
-    if let Ok(reason) = reason.escape_default().to_string().parse() {
+    // A header takes only printable ASCII.
+    let mut printable = String::with_capacity(reason.len());
+    for character in reason.chars() {
+        match character {
+            ' '..='~' => printable.push(character),
+            _ => printable.extend(character.escape_default()),
+        }
+    }
+    if let Ok(reason) = printable.parse() {
         status.metadata_mut().insert(REASON, reason);
     }
     status
@@ -68,4 +76,15 @@ pub fn is_not_done(status: &Status) -> bool {
         .metadata()
         .get(OUTCOME)
         .is_some_and(|outcome| outcome == NOT_DONE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reason_keeps_its_quotes_and_has_only_unprintable_text_escaped() {
+        let status = with_reason(Status::unavailable(""), "the node's \"ä\"\n");
+        assert_eq!(reason_of(&status), Some(r#"the node's "\u{e4}"\n"#));
+    }
 }
