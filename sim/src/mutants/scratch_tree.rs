@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeSet,
-    ffi::OsStr,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -15,8 +14,8 @@ use crate::commit;
 pub enum Build {
     /// Like `cargo sim`, whose compiled libraries are reused.
     Fast,
-    /// With the libraries that `cargo test` has built in this directory (`target/debug`). The copy is optimised all the
-    /// same: otherwise a long seed would exceed its time limit, which looks like a find.
+    /// With the libraries that `cargo test` has built in this directory (`target/debug`). The copy is not optimised, which
+    /// pays off for a few dozen seeds.
     LikeTests(PathBuf),
 }
 
@@ -38,6 +37,8 @@ pub(crate) struct ScratchTree {
     copy: PathBuf,
     /// The copy's target directory.
     target: PathBuf,
+    /// False if the packages of the repository are compiled without optimisation.
+    is_optimised: bool,
     /// The files that currently differ from the repository.
     changed: BTreeSet<PathBuf>,
 }
@@ -50,6 +51,7 @@ impl ScratchTree {
             root: root.to_owned(),
             copy: ScratchTree::copy_in(work_dir),
             target: work_dir.join(TARGET_DIR),
+            is_optimised: *build == Build::Fast,
             changed: BTreeSet::new(),
         };
         let sources = sources(root)?;
@@ -91,17 +93,29 @@ impl ScratchTree {
 
     /// Builds the simulator and copies the program to `program`. Errors: the compiler's output.
     pub fn build(&self, program: &Path) -> Result<(), String> {
-        self.build_with(program, &[])
+        match self.is_optimised {
+            true => self.run_cargo(Command::new("cargo"), program),
+            false => self.build_through(program, UNOPTIMISED),
+        }
     }
 
-    /// Like [`build`](Self::build), with further environment variables for cargo.
-    pub fn build_with(&self, program: &Path, variables: &[(&str, &OsStr)]) -> Result<(), String> {
+    /// Like [`build`](Self::build), but cargo starts this script instead of the compiler. It does so for the packages of the
+    /// repository only, so the compiled libraries stay valid.
+    pub fn build_through(&self, program: &Path, script: &str) -> Result<(), String> {
+        let wrapper = self.target.with_file_name("rustc-wrapper");
+        files::write_script(&wrapper, script)?;
         let mut cargo = Command::new("cargo");
+        cargo
+            .env("RUSTC_WORKSPACE_WRAPPER", wrapper)
+            .env("CARGO_INCREMENTAL", "0");
+        self.run_cargo(cargo, program)
+    }
+
+    fn run_cargo(&self, mut cargo: Command, program: &Path) -> Result<(), String> {
         cargo
             .args(["build", "--bin", "sim"])
             .args(["--quiet", "--offline", "--locked"])
             .current_dir(&self.copy)
-            .envs(variables.iter().copied())
             .env("CARGO_TARGET_DIR", &self.target)
             // Overrides `.cargo/config.toml`: the flags of the copy and of the enclosing repository would add up, and
             // the compiled libraries would not match.
@@ -131,6 +145,9 @@ impl ScratchTree {
 
 /// The compiler flags for the simulation, as in `.cargo/config.toml`.
 const FLAGS: &str = "--cfg\u{1f}madsim";
+
+/// The wrapper of the compiler that turns optimisation off.
+const UNOPTIMISED: &str = "#!/bin/sh\nexec \"$@\" -C opt-level=0\n";
 
 /// Warnings are not errors in the copy, because a mutant may leave code unused.
 const MANIFEST: &str = "Cargo.toml";

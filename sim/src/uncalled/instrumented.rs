@@ -11,9 +11,9 @@ use crate::{
     mutants::{Build, ScratchTree},
 };
 
-/// The wrapper that cargo starts instead of the compiler, for the packages of this repository only: the compiled libraries stay
-/// valid. The simulator needs counters too, because it instantiates generic functions of the server. With several units of
-/// code generation, the linker would drop those that nothing refers to, with the records of their functions.
+/// The wrapper of the compiler that adds the counters. The simulator needs them too, because it instantiates generic functions
+/// of the server. With several units of code generation, the linker would drop those that nothing refers to, with the records
+/// of their functions.
 const WRAPPER: &str = r#"#!/bin/sh
 case $CARGO_CRATE_NAME in
     "" | build_script_* | sisyphus_proto) exec "$@" ;;
@@ -44,13 +44,7 @@ impl InstrumentedSim {
     /// Builds the program from a copy of the repository. Errors: the compiler's output.
     pub fn build(&self, root: &Path) -> Result<(), String> {
         let tree = ScratchTree::create(root, &self.work_dir, &Build::Fast)?;
-        let wrapper = self.work_dir.join("rustc-with-counters");
-        files::write_script(&wrapper, WRAPPER)?;
-        let variables = [
-            ("RUSTC_WORKSPACE_WRAPPER", wrapper.as_os_str()),
-            ("CARGO_INCREMENTAL", "0".as_ref()),
-        ];
-        tree.build_with(&self.program(), &variables)
+        tree.build_through(&self.program(), WRAPPER)
     }
 
     /// The copy of the repository from which the program was built.
