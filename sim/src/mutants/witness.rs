@@ -1,7 +1,8 @@
 //! Witnesses: for each mutant the smallest known plan that fails with it and passes without it.
 //!
 //! A plan depends on exact times, so a change of the server or the simulator may make it pass with its mutant, too. Such a
-//! stale plan proves nothing. It is replaced by the shrunk plan of a new find, or deleted.
+//! stale plan proves nothing. Its faults usually still suit the mutant, so it is first tried with other random decisions. Failing
+//! that, it is replaced by the shrunk plan of a new find, or deleted.
 
 use std::{
     fmt,
@@ -18,10 +19,13 @@ use super::{
     hunt::{Hunt, HuntTask},
     results::PlanSize,
 };
-use crate::seed::AnyPlan;
+use crate::{plan::Reseed, seed::AnyPlan};
 
 /// The directory of the witnesses, beside the mutants.
 const WITNESSES: &str = "witness";
+
+/// The most runs of a stale plan with other random decisions.
+const RESEEDS_MAX: u64 = 200;
 
 /// The treatment of witnesses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +46,7 @@ pub enum WitnessState {
     Detects,
     /// It passes with its mutant, also fails without it, cannot be read, or has no mutant.
     Stale,
-    /// It was stale or missing, and was made from a find.
+    /// It was stale or missing, and was reseeded or made from a find.
     Regenerated,
     /// It was stale, and nothing replaces it.
     Deleted,
@@ -98,9 +102,13 @@ impl ScoreOptions {
         self.mutants.join(format!("{WITNESSES}/{id}.json"))
     }
 
+    fn changes_witnesses(&self) -> bool {
+        self.witnesses == WitnessMode::Repair && self.updates_repository
+    }
+
     /// Deletes a stale witness if files may change.
     fn discard(&self, path: &Path) -> Result<WitnessState, String> {
-        match self.witnesses == WitnessMode::Repair && self.updates_repository {
+        match self.changes_witnesses() {
             true => files::remove(path).map(|()| WitnessState::Deleted),
             false => Ok(WitnessState::Stale),
         }
@@ -113,6 +121,9 @@ impl Evaluation<'_> {
         let path = self.options.witness_path(&self.mutant.id);
         if self.size_if_detects(program, &path)?.is_some() {
             return Ok(WitnessState::Detects);
+        }
+        if self.reseed_witness(program)?.is_some() {
+            return Ok(WitnessState::Regenerated);
         }
         let mut result = MutantResult::new(&self.mutant, "");
         if self.options.witnesses == WitnessMode::Repair {
@@ -130,11 +141,45 @@ impl Evaluation<'_> {
     ) -> Result<(), String> {
         let path = self.options.witness_path(&self.mutant.id);
         result.size = self.size_if_detects(program, &path)?;
+        if result.size.is_some() {
+            result.witness = Some(WitnessState::Detects);
+            return Ok(());
+        }
+        result.size = self.reseed_witness(program)?;
         if result.size.is_none() {
             return self.replace_witness(program, result);
         }
-        result.witness = Some(WitnessState::Detects);
+        result.witness = Some(WitnessState::Regenerated);
         Ok(())
+    }
+
+    /// Gives the stale plan of a cluster other random decisions until it detects the mutant, if files may change. Returns its
+    /// size then.
+    fn reseed_witness(&self, program: &Path) -> Result<Option<PlanSize>, String> {
+        let saved = AnyPlan::load(&self.options.witness_path(&self.mutant.id));
+        let (Ok(AnyPlan::Cluster(mut plan)), true) = (saved, self.options.changes_witnesses())
+        else {
+            return Ok(None);
+        };
+        for salt in 1..=RESEEDS_MAX {
+            plan.reseed = Some(Reseed { at_ms: 0, salt });
+            if let Some(size) = self.save_if_detects(program, &plan.to_json())? {
+                return Ok(Some(size));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the size of a plan that fails because of the mutant, and saves it as the witness if files may change.
+    fn save_if_detects(&self, program: &Path, json: &str) -> Result<Option<PlanSize>, String> {
+        let (options, id) = (self.options, &self.mutant.id);
+        let candidate = options.work_dir.join(format!("{WITNESSES}/{id}.json"));
+        files::write(&candidate, json.as_bytes())?;
+        let size = self.size_if_detects(program, &candidate)?;
+        if size.is_some() && options.changes_witnesses() {
+            files::write(&options.witness_path(id), json.as_bytes())?;
+        }
+        Ok(size)
     }
 
     /// Replaces a stale or missing witness, as far as the options allow.
@@ -144,12 +189,10 @@ impl Evaluation<'_> {
         if options.witnesses == WitnessMode::Repair
             && let Some(json) = self.shrink_first_find(program, result)?
         {
-            let candidate = options.work_dir.join(format!("{WITNESSES}/{id}.json"));
-            files::write(&candidate, json.as_bytes())?;
-            result.size = self.size_if_detects(program, &candidate)?;
+            result.size = self.save_if_detects(program, &json)?;
             if result.size.is_some() && options.updates_repository {
                 result.witness = Some(WitnessState::Regenerated);
-                return files::write(&path, json.as_bytes());
+                return Ok(());
             }
         }
         if path.exists() {
