@@ -13,7 +13,10 @@ use crate::{
         etcd,
         etcd::{EncodedKeys, HeaderFields, InvalidRequest, RangeRead, SKIP_COUNT},
     },
-    env::task::{Sender, channel, spawn, yield_now},
+    env::{
+        rare,
+        task::{Sender, channel, spawn, yield_now},
+    },
     gateway::{Consistency, RangePages, RequestContext, WriteReply},
     machine::{RangeEnd, Txn},
     proto::etcdserverpb::{
@@ -214,7 +217,8 @@ impl Kv for KvService {
     async fn txn(&self, mut request: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {
         let (message, operations_max) =
             (take(&mut request), self.frontend.gateway.operations_max());
-        let is_light = etcd::txn_weight(&message) <= INLINE_WEIGHT_MAX;
+        let inline_max = rare::bound("weight of an inline transaction", INLINE_WEIGHT_MAX, 128);
+        let is_light = etcd::txn_weight(&message) <= inline_max;
         let parse = move || etcd::txn_within(message, operations_max);
         let txn = if is_light {
             parse()
