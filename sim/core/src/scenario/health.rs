@@ -53,31 +53,69 @@ impl fmt::Display for Ailments {
 }
 
 impl World {
-    /// Checks that each node that runs soon reports these ailments, and no others.
+    /// Checks that each node that runs soon reports these ailments and no others, and that their merged report names each dead one once.
     pub(super) async fn check_health(self: &Arc<Self>, expected: &Ailments) -> OracleResult {
         let mut nodes = self.node_ids();
         nodes.extend(&expected.dead);
         let deadline = self.deadline();
+        let mut reports = Vec::new();
         for node in nodes.iter().filter(|id| !expected.dead.contains(id)) {
-            loop {
-                let health = |gateway: Gateway, _| async move {
-                    gateway.health(ProcessFacts::default()).await
-                };
-                // A report waits for the leaders of shards as long as an election may take.
-                let patience = 2 * self.plan.limits.election_timeout() + SEARCH_TIME;
-                let report = self.ask_gateway(*node, patience, health).await;
-                let reported = report.map(|it| Ailments::reported(&it, &nodes));
-                if reported.as_ref() == Some(expected) {
-                    break;
-                }
-                let what = match reported {
-                    Some(found) => format!("{node} reports `{found}` instead of `{expected}`"),
+            let report = loop {
+                let what = match self.health_of(*node).await {
+                    Some(report) => match Ailments::reported(&report, &nodes) {
+                        found if found == *expected => break report,
+                        found => format!("{node} reports `{found}` instead of `{expected}`"),
+                    },
                     None => format!("{node} gives no health report instead of `{expected}`"),
                 };
                 self.pause_until(deadline, || Violation::new("LIVE", what))
                     .await?;
-            }
+            };
+            reports.push(report);
+        }
+        check_merged(reports, expected)
+    }
+
+    /// Checks that `node` soon names the command that recovers a shard whose majority is dead.
+    pub(super) async fn await_recovery_advice(&self, node: NodeId, shard: ShardId) -> OracleResult {
+        let command = format!("`sicli shard recover {}`", shard.0);
+        let advises = |report: HealthReport| {
+            report
+                .findings
+                .iter()
+                .any(|it| it.remedy.contains(&command))
+        };
+        let deadline = self.deadline();
+        while !self.health_of(node).await.is_some_and(advises) {
+            let what = format!("the health report of {node} does not name {command}");
+            self.pause_owed(deadline, what).await?;
         }
         Ok(())
     }
+
+    async fn health_of(&self, node: NodeId) -> Option<HealthReport> {
+        let health =
+            |gateway: Gateway, _| async move { gateway.health(ProcessFacts::default()).await };
+        // A report waits for the leaders of shards as long as an election may take.
+        let patience = 2 * self.plan.limits.election_timeout() + SEARCH_TIME;
+        self.ask_gateway(node, patience, health).await
+    }
+}
+
+/// Checks that one report, completed with the others, names each dead member once.
+fn check_merged(mut reports: Vec<HealthReport>, expected: &Ailments) -> OracleResult {
+    let mut merged = reports.pop().expect("a node runs");
+    let others = reports
+        .into_iter()
+        .map(|it| (it.member.to_string(), Ok(it)));
+    merged.complete(others.collect());
+    for dead in &expected.dead {
+        let silent = merged.of_kind(FindingKind::MemberSilent);
+        let count = silent.filter(|it| it.member == Some(dead.0)).count();
+        if count != 1 {
+            let what = format!("the merged health report names the dead {dead} {count} times");
+            return Err(Violation::new("LIVE", what));
+        }
+    }
+    Ok(())
 }

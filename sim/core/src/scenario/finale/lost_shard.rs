@@ -28,6 +28,9 @@ const CHOICES: Stream = Stream::new("lost shard");
 /// The choice of a further split.
 const SPLIT: Stream = Stream::new("split of survivors");
 
+/// The choice of an operator to read the health report first.
+const ADVICE: Stream = Stream::new("advice");
+
 /// The number of replicas of the shard, and of voters of the system group, which has to outlast two deaths.
 const VOTERS: usize = 3;
 
@@ -66,6 +69,9 @@ impl World {
         self.await_voters(survivor, is_replaced).await?;
         self.switch_off(&holders[1..]);
         self.mend_shard(NO_FAULT);
+        if draw(self.plan.seed, ADVICE, 0).chance(0.5) {
+            self.await_recovery_advice(survivor, shard).await?;
+        }
 
         let living = Vec::from_iter(nodes.iter().copied().filter(|it| !holders.contains(it)));
         let revision = self.recover_shard(*rng.pick(&living), shard).await?;
