@@ -14,6 +14,9 @@ use crate::trace::describe_difference;
 /// The longest pause of a reader, in milliseconds.
 const PAUSE_MS_MAX: u64 = 20;
 
+/// The number of batches after which a writer asks for a sync, if the store makes none by itself.
+const BATCHES_PER_SYNC: u64 = 32;
+
 /// Writes batches until one fails.
 pub(super) async fn write(store: Store, expected: Arc<Expected>, writer: u64, opening: u64) {
     loop {
@@ -22,6 +25,12 @@ pub(super) async fn write(store: Store, expected: Arc<Expected>, writer: u64, op
             return;
         }
         expected.acknowledge(writer, number);
+        if !expected.is_durable && number % BATCHES_PER_SYNC == 0 {
+            if store.sync().await.is_err() {
+                return;
+            }
+            expected.synced(writer, number);
+        }
         // A write without a sync does not yield to other tasks.
         tokio::task::yield_now().await;
     }

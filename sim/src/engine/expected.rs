@@ -29,7 +29,7 @@ pub(super) type KeyValues = BTreeMap<Vec<u8>, Vec<u8>>;
 pub(super) struct Expected {
     seed: u64,
     /// True if acknowledged batches survive a power loss.
-    is_durable: bool,
+    pub is_durable: bool,
     writers: Mutex<Vec<WriterHistory>>,
 }
 
@@ -41,8 +41,8 @@ struct WriterHistory {
     openings: Vec<u64>,
     /// The last acknowledged batch.
     acknowledged: u64,
-    /// The last batch that was found when the store was last opened.
-    found: u64,
+    /// The last batch that was synced on request, or found when the store was last opened.
+    durable: u64,
 }
 
 /// One write of a batch.
@@ -93,6 +93,11 @@ impl Expected {
         writer.acknowledged = writer.acknowledged.max(number);
     }
 
+    /// Records that a sync has followed a batch.
+    pub fn synced(&self, writer: u64, number: u64) {
+        self.writers.lock()[writer as usize].durable = number;
+    }
+
     /// The last acknowledged batch of a writer.
     pub fn acknowledged(&self, writer: u64) -> u64 {
         self.writers.lock()[writer as usize].acknowledged
@@ -108,7 +113,7 @@ impl Expected {
     pub fn lost_power(&self) {
         if !self.is_durable {
             for writer in self.writers.lock().iter_mut() {
-                writer.acknowledged = writer.found;
+                writer.acknowledged = writer.durable;
             }
         }
     }
@@ -144,7 +149,7 @@ impl Expected {
         let mut writers = self.writers.lock();
         let writer = &mut writers[writer as usize];
         writer.openings.truncate(number as usize);
-        (writer.acknowledged, writer.found) = (number, number);
+        (writer.acknowledged, writer.durable) = (number, number);
     }
 
     /// The contents after these batches.

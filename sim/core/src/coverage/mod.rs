@@ -20,7 +20,7 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 121] = [
+pub const PROBES: [&str; 124] = [
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
@@ -109,6 +109,9 @@ pub const PROBES: [&str; 121] = [
     "a snapshot in etcd's format was read",
     "a token of a lost cluster was refused",
     "an archived log was replayed",
+    "the archive of a healed cluster with shards was replayed",
+    "the copy of a running member exited",
+    "the history was compacted during a scan",
     "founders with different data were started",
     "the verification of a backup failed",
     "a decision was too large for the log",

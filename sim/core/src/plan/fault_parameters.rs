@@ -113,6 +113,8 @@ pub enum PartialOutage {
     SystemGroup,
     /// One of three nodes, just before an operator asks to remove another one. The two owe all services.
     BeforeRemoval,
+    /// The uniqueness of a member: a second process runs on a copy of its directory. That one must exit.
+    Clone,
 }
 
 /// The shape of a partition.

@@ -165,7 +165,8 @@ impl World {
         }
     }
 
-    async fn call_last(
+    /// Makes a final call of the administrator at `node`, which the oracles see.
+    pub(crate) async fn call_last(
         self: &Arc<Self>,
         node: NodeId,
         request: ApiRequest,

@@ -71,6 +71,7 @@ impl World {
             return self.check_history(&last);
         }
         counted(self.await_backup(healed_us).await)?;
+        counted(Box::pin(self.check_shard_archive()).await)?;
         Box::pin(self.check_outage()).await?;
         Box::pin(self.check_health(&Ailments::default())).await?;
         self.finish_calls().await?;

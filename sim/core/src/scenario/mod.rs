@@ -6,7 +6,7 @@
 //! 3. **Liveness** ([`liveness`]): within a bound the cluster takes a write on every node and all replicas agree.
 //!    Every stream and every blocking call makes progress ([`calls`]), and the shards get their replicas ([`placement`]).
 //!    In some runs it then has an [outage](outages) or a [skewed load](skew), or is [idle](idle_hours).
-//!    The [health] reports show each outage, and nothing after it.
+//!    The [health] reports show each outage, and nothing after it. The [archive of shards](shard_archive) is restored.
 //! 4. **Audit** ([`audit`]): final reads, the history of all clients, and the contents and files of every store.
 //! 5. **Finale** ([`finale`]), in some runs: a fault beyond the budget, with a demand of its own.
 //!
@@ -23,6 +23,7 @@ mod partial_heal;
 mod placement;
 mod quorum_outages;
 mod scarce_space;
+mod shard_archive;
 mod skew;
 mod waiting;
 

@@ -32,6 +32,7 @@ use crate::{
     draw::{Stream, draw},
     oracle::{OracleResult, Violation},
     plan::PartialOutage,
+    workbench::as_process,
     world::{NO_FAULT, World},
 };
 
@@ -79,6 +80,11 @@ impl World {
             }
             PartialOutage::BeforeRemoval if nodes.len() == 3 => {
                 self.check_hasty_removal(nodes, rng).await
+            }
+            PartialOutage::Clone if nodes.len() >= 2 => {
+                let check =
+                    Arc::clone(self).check_clone_exits(*rng.pick(&nodes), rng.fork("clone"));
+                as_process(Box::pin(check)).await
             }
             _ => Ok(()),
         }
@@ -303,7 +309,8 @@ impl World {
         }
         let rebuild_after = |seconds| {
             move |gateway: Gateway, context: RequestContext| async move {
-                (gateway.place(PlacementCommand::RebuildAfter(seconds), &context)).await
+                let command = Some(PlacementCommand::RebuildAfter(seconds));
+                gateway.placement_after(command, &context).await.map(drop)
             }
         };
         let what = "the time until a rebuild cannot be set";

@@ -106,6 +106,11 @@ impl LocalPeers {
         Ok(assembled)
     }
 
+    /// Returns the directory of a server of the group.
+    pub fn directory(&self, node: NodeId) -> Option<Directory> {
+        Some(self.receivers.lock().get(&node)?.0.directory.clone())
+    }
+
     /// Takes a server out of the group. Calls to it go outside from now on.
     pub fn remove(&self, node: NodeId) {
         self.receivers.lock().remove(&node);

@@ -23,7 +23,7 @@ type StreamOpener = (Option<u64>, u64, Option<StatedOrigin>);
 /// The incoming streams of one process.
 pub(crate) struct AcceptedStreams {
     node: NodeId,
-    directory: Directory,
+    pub(super) directory: Directory,
     /// The streams by sender.
     streams: Mutex<BTreeMap<NodeId, (StreamOpener, AcceptedStream)>>,
 }

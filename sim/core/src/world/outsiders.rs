@@ -15,6 +15,7 @@ use sisyphus::{
     cluster::Directory,
     config::{Advertise, Config, InitialMember},
     lifecycle::AssembledNode,
+    rng::Rng,
     types::NodeId,
 };
 use tokio::time::{sleep, timeout};
@@ -23,7 +24,7 @@ use super::{World, nemesis::CALM, processes::ManagedNode};
 use crate::{
     disk::Drive,
     draw::{Stream, draw},
-    oracle::Violation,
+    oracle::{OracleResult, Violation},
     server::{LocalPeers, open_stream},
     workbench::as_process,
 };
@@ -39,6 +40,9 @@ const POLL: Duration = Duration::from_millis(50);
 
 /// The time after its last introduction for which a peer certainly knows that a process runs, in microseconds.
 const HEARD_US: u64 = 500_000;
+
+/// The time for which peers take a clone for a restart of its original, with a margin, in microseconds.
+const CLONE_PATIENCE_US: u64 = 5_000_000;
 
 /// Returns the entry of an outsider in a list of members. Nothing answers at its address for clients.
 fn outside(id: NodeId) -> InitialMember {
@@ -126,6 +130,39 @@ impl World {
         }
     }
 
+    /// Creates the group of the clone of `node`, whose configuration has `moved` these members.
+    fn clone_group(self: &Arc<Self>, node: NodeId, moved: Vec<InitialMember>) -> Arc<LocalPeers> {
+        let world = Arc::downgrade(self);
+        LocalPeers::calling(move |sender, to| {
+            if let Some(world) = world.upgrade().filter(|world| world.is_called(sender, to)) {
+                world.call_from_clone(sender, [node, to], &moved);
+            }
+        })
+    }
+
+    /// Checks that a second process of a member of a healed cluster ends by itself.
+    pub(crate) async fn check_clone_exits(
+        self: Arc<Self>,
+        node: NodeId,
+        mut rng: Rng,
+    ) -> OracleResult {
+        self.tell("clone-started", || format!("a copy of {node} starts"));
+        let copy = self.drive(node).image(rng.next_u64());
+        let config = placed(self.config(node), &outside(node));
+        let outsiders = self.clone_group(node, Vec::new());
+        let Ok(clone) = outsiders.start(config.into(), &copy, rng).await else {
+            return Ok(());
+        };
+        let deadline = self.deadline() + CLONE_PATIENCE_US;
+        while clone.host.status().failure.is_none() {
+            let what = format!("a copy of {node} keeps running beside it");
+            self.pause_until(deadline, || Violation::new("IDEN", what))
+                .await?;
+        }
+        self.saw("the copy of a running member exited");
+        Ok(())
+    }
+
     /// Starts a second process of `node` on a copy of its directory, in the second half of a calm.
     pub(super) fn start_clone(self: &Arc<Self>, index: usize, node: NodeId, copy: Drive) {
         let world = self.clone();
@@ -145,12 +182,7 @@ impl World {
                 }
                 moved.clone_from(&config.members);
             }
-            let caller = Arc::downgrade(&world);
-            let outsiders = LocalPeers::calling(move |sender, to| {
-                if let Some(world) = caller.upgrade().filter(|world| world.is_called(sender, to)) {
-                    world.call_from_clone(sender, [node, to], &moved);
-                }
-            });
+            let outsiders = world.clone_group(node, moved);
             // It may refuse to start.
             let _clone = outsiders.start(config.into(), &copy, rng).await;
             let incarnation = world.incarnation(node);
@@ -209,7 +241,29 @@ impl World {
         }
         is_apart.store(false, Ordering::Relaxed);
         self.saw("a rival cluster called the founders");
+        Box::pin(self.check_divided_founders(index)).await;
         sleep(CALM).await;
+    }
+
+    /// Bootstraps two clusters of one name, from a list of three and a list of five, in each of which a node of the other one
+    /// has never started. Checks that those two nodes refuse each other.
+    async fn check_divided_founders(&self, index: usize) -> Option<()> {
+        let short = [3, 1, 2].map(NodeId).map(outside);
+        let long = [1, 2, 3, 4, 5].map(NodeId).map(outside);
+        let groups = [LocalPeers::isolated(), LocalPeers::isolated()];
+        let _few = self.bootstrap_outside(&groups[0], index, &short, 1).await?;
+        let _many = self.bootstrap_outside(&groups[1], index, &long, 2).await?;
+        // The directories follow the applied lists.
+        sleep(POLL).await;
+        let one = groups[0].directory(NodeId(1))?;
+        let three = groups[1].directory(NodeId(3))?;
+        for (sender, to, receiver) in [(&one, NodeId(3), &three), (&three, NodeId(1), &one)] {
+            if open_stream(sender, to, receiver).is_ok() {
+                let what = format!("{to} accepts a founder of a second cluster of the same name");
+                self.report(Violation::new("IDEN", what));
+            }
+        }
+        Some(())
     }
 
     /// Starts the founders of another cluster, except for the first `absent` ones. Returns them once they know each other, or

@@ -5,7 +5,7 @@ use sisyphus::rng::Rng;
 use super::Feature;
 use crate::{
     draw::log_uniform,
-    plan::{Finale, LogRot, PartialOutage, Plan, ROT_WRITES_MAX},
+    plan::{Deployment, Finale, LogRot, PartialOutage, Plan, ROT_WRITES_MAX},
 };
 
 /// The share of runs with each kind of outage, among those that can have it.
@@ -36,6 +36,9 @@ const LOST_SYSTEM_GROUP: f64 = 0.1;
 /// The share of the remaining runs with three nodes in which one dies just before the removal of another one.
 const HASTY_REMOVAL: f64 = 0.06;
 
+/// The share of the remaining runs with a clone that nobody stops.
+const LASTING_CLONE: f64 = 0.04;
+
 /// The share of StatefulSets that lose most of their volumes in the end.
 const LOST_VOLUMES: f64 = 0.15;
 
@@ -63,6 +66,10 @@ pub(super) fn choose(plan: &mut Plan, rng: &mut Rng) {
         plan.idle_hours = log_uniform(rng, 2, 72);
     }
     plan.finale = finale(plan, rng).filter(|_| Feature::Finales.is_enabled());
+    let has_peers = plan.nodes >= 2 && plan.deployment == Deployment::Listed;
+    if has_peers && plan.outage.is_none() && rng.chance(LASTING_CLONE) {
+        plan.outage = Some(PartialOutage::Clone).filter(|_| Feature::Clones.is_enabled());
+    }
 }
 
 fn finale(plan: &Plan, rng: &mut Rng) -> Option<Finale> {

@@ -26,10 +26,10 @@ pub(super) use self::{
     restores::RestoredFounder,
     sources::RestoreInput,
 };
-use super::World;
+use super::{NO_FAULT, World};
 use crate::{
     oracle::{OracleResult, Violation, place::PlaceContents},
-    plan::{FaultKind, StoreFaults},
+    plan::{FaultKind, RestoreSource, StoreFaults},
 };
 
 /// The name of the place in messages.
@@ -112,6 +112,22 @@ impl World {
             self.report(violation);
         }
         self.backups.lock().drills -= 1;
+    }
+
+    /// Restores the latest backup with all of its log, into one shard and into several, and checks the results.
+    pub(crate) async fn replay_archive(self: &Arc<Self>) -> OracleResult {
+        let rng = self.operator_rng(NO_FAULT);
+        let Some(input) = self.obtain(RestoreSource::UntilLatest, &rng).await? else {
+            return Ok(());
+        };
+        let Some(founder) = self
+            .restore(self, &input, (NodeId(1), None), 0, &rng)
+            .await?
+        else {
+            return Ok(());
+        };
+        self.saw("the archive of a healed cluster with shards was replayed");
+        Box::pin(input.start_in_shards(2, &founder.image, rng)).await
     }
 
     /// Waits for the drills in progress, and checks that the cluster completes a backup after it was healed at `healed_us`.

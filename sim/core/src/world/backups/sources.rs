@@ -198,7 +198,11 @@ impl World {
             Some(RestorePoint::Latest) => wanted.entries = reach..=Index::MAX,
             Some(RestorePoint::Revision(revision)) => {
                 wanted.revision = Some(revision);
-                may_fail = self.ask_oracles(|oracles| oracles.revision_after(reach)) < revision;
+                let archived = self.ask_oracles(|oracles| oracles.revision_after(reach));
+                // The operator is also told a last revision, which is owed.
+                let store = PlaceCopy::open(place.clone()).0;
+                let told = store.last_restorable(&name, &manifest).await;
+                may_fail = told.map_or(archived, |(last, _)| last.max(archived)) < revision;
             }
             Some(RestorePoint::Time(time_ms)) => {
                 let archived = backups().map(|name| place.reach(name)).max();

@@ -2,11 +2,19 @@
 //!
 //! Each step goes to any node, and the keys are in different slots. A refused step is repeated, which shows that it had no effect.
 
+use sisyphus::{
+    machine::{Op, Txn},
+    rpc::proto::etcdserverpb::CompactionRequest,
+};
+
 use super::{
     client::{StringClient, is_refusal},
     session::RedisReply,
 };
-use crate::oracle::{OracleResult, Violation};
+use crate::{
+    api::ApiRequest,
+    oracle::{OracleResult, Violation},
+};
 
 /// The most attempts of a step.
 const ATTEMPTS_MAX: usize = 3;
@@ -15,7 +23,7 @@ const ATTEMPTS_MAX: usize = 3;
 const PAGES_MAX: usize = 20;
 
 /// Steps: the commands of one connection, separated by `;`, and the last reply. `@` stands for the prefix of the keys. `SCAN`
-/// stands for all its pages, and the reply `?` for any text.
+/// stands for all its pages, `SLOWSCAN` for the same with a compaction after the first one, and the reply `?` for any text.
 pub(super) type RedisErrand = &'static [(&'static str, &'static str)];
 
 const ERRANDS: &[RedisErrand] = &[
@@ -127,6 +135,8 @@ const DATABASES: RedisErrand = &[
     ("SELECT|9;DBSIZE", "0"),
     ("SELECT|10;GET|@a", "0"),
     ("GET|@a", "0"),
+    ("MSET|@b|2|@c|3", "OK"),
+    ("SLOWSCAN|@*", "[@a @b @c]"),
 ];
 
 impl StringClient {
@@ -137,7 +147,7 @@ impl StringClient {
         self.run_steps(errand, &prefix).await.map(drop)
     }
 
-    /// Checks that a database is counted and flushed apart from the others.
+    /// Checks that a database is counted and flushed apart from the others, and that a scan outlasts a compaction.
     pub(super) async fn check_databases(&mut self) -> OracleResult {
         self.run_steps(DATABASES, "%apart-").await.map(drop)
     }
@@ -166,9 +176,11 @@ impl StringClient {
     /// Returns the last reply of a step; `None` if it is unknown, or each attempt was refused.
     async fn run_step(&mut self, step: &str) -> Option<RedisReply> {
         for _ in 0..ATTEMPTS_MAX {
-            let mut replies = match step.strip_prefix("SCAN|") {
-                Some(pattern) => vec![self.scan(pattern).await],
-                None => (self.send(step.split(';').map(str::to_owned).collect())).await,
+            let mut replies = match step.split_once('|') {
+                Some((name @ ("SCAN" | "SLOWSCAN"), pattern)) => {
+                    vec![self.scan(pattern, name == "SLOWSCAN").await]
+                }
+                _ => (self.send(step.split(';').map(str::to_owned).collect())).await,
             };
             let last = replies.pop().expect("a reply");
             let is_unknown = replies
@@ -187,10 +199,13 @@ impl StringClient {
 
     /// Returns the keys of all pages, each of which any node reads, or the first reply that is no page. A key that comes again after a
     /// compaction counts once.
-    async fn scan(&mut self, pattern: &str) -> RedisReply {
+    async fn scan(&mut self, pattern: &str, is_slow: bool) -> RedisReply {
         let mut cursor = "0".to_owned();
         let mut keys = Vec::new();
-        for _ in 0..PAGES_MAX {
+        for page in 0..PAGES_MAX {
+            if is_slow && page == 1 {
+                self.compact_history().await;
+            }
             let command = format!("SCAN|{cursor}|MATCH|{pattern}|COUNT|1");
             let reply = self.call(command).await;
             let RedisReply::Array(parts) = &reply else {
@@ -210,6 +225,24 @@ impl StringClient {
             cursor.clone_from(next);
         }
         RedisReply::Error("the scan does not end".to_owned())
+    }
+
+    /// Tries to compact all present revisions.
+    async fn compact_history(&mut self) {
+        let put = Txn::of(Op::put("%stamp".into(), "1".into()));
+        let written =
+            self.ask(|gateway, context| async move { gateway.write(put, &context).await });
+        let Some(Ok(written)) = written.await else {
+            return;
+        };
+        let compact = ApiRequest::Compact(CompactionRequest {
+            revision: written.reply.revision as i64,
+            physical: false,
+        });
+        let node = self.node().await;
+        if Box::pin(self.world.call_last(node, compact)).await.is_ok() {
+            self.world.saw("the history was compacted during a scan");
+        }
     }
 }
 
