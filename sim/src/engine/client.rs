@@ -14,18 +14,21 @@ use crate::trace::describe_difference;
 /// The longest pause of a reader, in milliseconds.
 const PAUSE_MS_MAX: u64 = 20;
 
-/// The number of batches after which a writer asks for a sync, if the store makes none by itself.
-const BATCHES_PER_SYNC: u64 = 32;
-
-/// Writes batches until one fails.
-pub(super) async fn write(store: Store, expected: Arc<Expected>, writer: u64, opening: u64) {
+/// Writes batches until one fails. With `sync_every`, it asks for a sync after so many, if the store makes none by itself.
+pub(super) async fn write(
+    store: Store,
+    expected: Arc<Expected>,
+    writer: u64,
+    opening: u64,
+    sync_every: Option<u64>,
+) {
     loop {
         let (number, batch) = expected.begin(writer, opening);
         if store.write(&batch).await.is_err() {
             return;
         }
         expected.acknowledge(writer, number);
-        if !expected.is_durable && number % BATCHES_PER_SYNC == 0 {
+        if !expected.is_durable && sync_every.is_some_and(|batches| number % batches == 0) {
             if store.sync().await.is_err() {
                 return;
             }

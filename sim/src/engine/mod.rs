@@ -68,6 +68,15 @@ const CLOSING_MS_MAX: u64 = 60_000;
 /// Draws what readers read.
 const READER: Stream = Stream::new("engine reader");
 
+/// Draws how often writers ask for a sync.
+const SYNCS: Stream = Stream::new("engine syncs");
+
+/// The share of the openings in which they do. In the others, a power loss meets all writes since the last flush.
+const SYNCING: f64 = 0.3;
+
+/// The most batches of a writer between two of its syncs.
+const BATCHES_PER_SYNC_MAX: u64 = 64;
+
 /// Counters of a run, which show that it reached the relevant code.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct EngineStats {
@@ -216,6 +225,8 @@ impl EngineRun {
                 return;
             }
         };
+        let mut rng: Rng = draw(self.seed, SYNCS, opening.number);
+        let sync_every = (rng.chance(SYNCING)).then(|| rng.between(1, BATCHES_PER_SYNC_MAX));
         let mut tasks = TaskGroup::default();
         for writer in 0..self.expected.writers() {
             tasks.spawn(write(
@@ -223,6 +234,7 @@ impl EngineRun {
                 Arc::clone(&self.expected),
                 writer,
                 opening.number,
+                sync_every,
             ));
         }
         let reader: Rng = draw(self.seed, READER, opening.number);
