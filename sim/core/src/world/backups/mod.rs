@@ -18,7 +18,7 @@ mod sources;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use sisyphus::{config::BackupSchedule, env::Clock, types::NodeId};
+use sisyphus::{config::BackupSchedule, env::Clock, rng::Rng, types::NodeId};
 use tokio::sync::oneshot;
 
 pub(super) use self::{
@@ -29,7 +29,7 @@ pub(super) use self::{
 use super::{NO_FAULT, World};
 use crate::{
     oracle::{OracleResult, Violation, place::PlaceContents},
-    plan::{FaultKind, RestoreSource, StoreFaults},
+    plan::{FaultKind, RestorePlan, RestoreSource, StoreFaults},
 };
 
 /// The name of the place in messages.
@@ -81,33 +81,8 @@ impl World {
 
     /// Restores data beside the running cluster, as the fault with this index says, and checks the result.
     pub(super) async fn drill(self: Arc<Self>, index: usize) {
-        let FaultKind::Drill {
-            restore,
-            power_losses,
-            shards,
-            damaged,
-        } = self.plan.faults[index].what
-        else {
-            return;
-        };
         self.backups.lock().drills += 1;
-        let drill = async {
-            let rng = self.operator_rng(index);
-            let Some(mut input) = self.obtain(restore.source, &rng).await? else {
-                return Ok(());
-            };
-            if damaged {
-                input.damage(&mut rng.fork("damage"));
-            }
-            let founder =
-                self.restore(&self, &input, (NodeId(1), restore.bump), power_losses, &rng);
-            match founder.await?.zip(shards) {
-                Some((founder, shards)) => {
-                    Box::pin(input.start_in_shards(shards, &founder.image, rng)).await
-                }
-                None => Ok(()),
-            }
-        };
+        let drill = self.run_drill(&self.plan.faults[index].what, self.operator_rng(index));
         if let Err(violation) = Box::pin(drill).await {
             self.report(violation);
         }
@@ -116,18 +91,46 @@ impl World {
 
     /// Restores the latest backup with all of its log, into one shard and into several, and checks the results.
     pub(crate) async fn replay_archive(self: &Arc<Self>) -> OracleResult {
-        let rng = self.operator_rng(NO_FAULT);
-        let Some(input) = self.obtain(RestoreSource::UntilLatest, &rng).await? else {
-            return Ok(());
+        let drill = FaultKind::Drill {
+            restore: RestorePlan {
+                source: RestoreSource::UntilLatest,
+                bump: None,
+            },
+            power_losses: 0,
+            shards: Some(2),
+            damaged: false,
         };
-        let Some(founder) = self
-            .restore(self, &input, (NodeId(1), None), 0, &rng)
-            .await?
+        if self.run_drill(&drill, self.operator_rng(NO_FAULT)).await? {
+            self.saw("the archive of a healed cluster with shards was replayed");
+        }
+        Ok(())
+    }
+
+    /// Takes the steps of a drill. Returns true if data was restored.
+    async fn run_drill(self: &Arc<Self>, drill: &FaultKind, rng: Rng) -> Result<bool, Violation> {
+        let FaultKind::Drill {
+            restore,
+            power_losses,
+            shards,
+            damaged,
+        } = *drill
         else {
-            return Ok(());
+            return Ok(false);
         };
-        self.saw("the archive of a healed cluster with shards was replayed");
-        Box::pin(input.start_in_shards(2, &founder.image, rng)).await
+        let Some(mut input) = self.obtain(restore.source, &rng).await? else {
+            return Ok(false);
+        };
+        if damaged {
+            input.damage(&mut rng.fork("damage"));
+        }
+        let founder = self.restore(self, &input, (NodeId(1), restore.bump), power_losses, &rng);
+        let Some(founder) = founder.await? else {
+            return Ok(false);
+        };
+        if let Some(shards) = shards {
+            Box::pin(input.start_in_shards(shards, &founder.image, rng)).await?;
+        }
+        Ok(true)
     }
 
     /// Waits for the drills in progress, and checks that the cluster completes a backup after it was healed at `healed_us`.
