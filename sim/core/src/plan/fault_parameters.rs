@@ -115,6 +115,8 @@ pub enum PartialOutage {
     BeforeRemoval,
     /// The uniqueness of a member: a second process runs on a copy of its directory. That one must exit.
     Clone,
+    /// The uniqueness of a cluster: founders with different lists bootstrap two of one name. They must refuse each other.
+    DividedFounders,
 }
 
 /// The shape of a partition.

@@ -86,6 +86,9 @@ impl World {
                     Arc::clone(self).check_clone_exits(*rng.pick(&nodes), rng.fork("clone"));
                 as_process(Box::pin(check)).await
             }
+            PartialOutage::DividedFounders => {
+                as_process(Box::pin(Arc::clone(self).check_divided_founders())).await
+            }
             _ => Ok(()),
         }
     }

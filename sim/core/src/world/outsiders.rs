@@ -20,7 +20,7 @@ use sisyphus::{
 };
 use tokio::time::{sleep, timeout};
 
-use super::{World, nemesis::CALM, processes::ManagedNode};
+use super::{NO_FAULT, World, nemesis::CALM, processes::ManagedNode};
 use crate::{
     disk::Drive,
     draw::{Stream, draw},
@@ -219,8 +219,11 @@ impl World {
     pub(super) async fn run_rival_cluster(self: Arc<Self>, index: usize) {
         let founders = self.plan.nodes;
         let is_known = |node| self.knows_directory(node, node) && self.is_known_everywhere(node);
-        if !self.plan.node_ids().all(is_known) {
-            return;
+        while !self.plan.node_ids().all(is_known) {
+            if self.is_healed() {
+                return;
+            }
+            sleep(POLL).await;
         }
         let mut members = Vec::from_iter((1..=2 * founders + 1).map(NodeId).map(outside));
         for founder in &mut members[..founders as usize] {
@@ -241,29 +244,33 @@ impl World {
         }
         is_apart.store(false, Ordering::Relaxed);
         self.saw("a rival cluster called the founders");
-        Box::pin(self.check_divided_founders(index)).await;
         sleep(CALM).await;
     }
 
     /// Bootstraps two clusters of one name, from a list of three and a list of five, in each of which a node of the other one
     /// has never started. Checks that those two nodes refuse each other.
-    async fn check_divided_founders(&self, index: usize) -> Option<()> {
+    pub(crate) async fn check_divided_founders(self: Arc<Self>) -> OracleResult {
         let short = [3, 1, 2].map(NodeId).map(outside);
         let long = [1, 2, 3, 4, 5].map(NodeId).map(outside);
         let groups = [LocalPeers::isolated(), LocalPeers::isolated()];
-        let _few = self.bootstrap_outside(&groups[0], index, &short, 1).await?;
-        let _many = self.bootstrap_outside(&groups[1], index, &long, 2).await?;
+        let few = self
+            .bootstrap_outside(&groups[0], NO_FAULT, &short, 1)
+            .await;
+        let many = self.bootstrap_outside(&groups[1], NO_FAULT, &long, 2).await;
         // The directories follow the applied lists.
         sleep(POLL).await;
-        let one = groups[0].directory(NodeId(1))?;
-        let three = groups[1].directory(NodeId(3))?;
+        let one = few.as_ref().and(groups[0].directory(NodeId(1)));
+        let three = many.as_ref().and(groups[1].directory(NodeId(3)));
+        let Some((one, three)) = one.zip(three) else {
+            return Ok(());
+        };
         for (sender, to, receiver) in [(&one, NodeId(3), &three), (&three, NodeId(1), &one)] {
             if open_stream(sender, to, receiver).is_ok() {
                 let what = format!("{to} accepts a founder of a second cluster of the same name");
-                self.report(Violation::new("IDEN", what));
+                return Err(Violation::new("IDEN", what));
             }
         }
-        Some(())
+        Ok(())
     }
 
     /// Starts the founders of another cluster, except for the first `absent` ones. Returns them once they know each other, or

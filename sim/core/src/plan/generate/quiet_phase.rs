@@ -39,6 +39,9 @@ const HASTY_REMOVAL: f64 = 0.06;
 /// The share of the remaining runs with a clone that nobody stops.
 const LASTING_CLONE: f64 = 0.04;
 
+/// The share of the remaining runs in which two clusters of one name are founded.
+const DIVIDED_FOUNDERS: f64 = 0.03;
+
 /// The share of StatefulSets that lose most of their volumes in the end.
 const LOST_VOLUMES: f64 = 0.15;
 
@@ -46,6 +49,7 @@ const LOST_VOLUMES: f64 = 0.15;
 pub(super) fn choose(plan: &mut Plan, rng: &mut Rng) {
     let cuts_link = rng.chance(OUTAGE) && plan.nodes >= 3;
     let loses_shard = rng.chance(OUTAGE) && plan.nodes >= 2 && plan.shards >= 3;
+    let has_peers = plan.nodes >= 2 && plan.deployment == Deployment::Listed;
     let outage = match (cuts_link, loses_shard) {
         (true, _) => Some(PartialOutage::Link),
         (_, true) => Some(PartialOutage::Shard),
@@ -59,17 +63,20 @@ pub(super) fn choose(plan: &mut Plan, rng: &mut Rng) {
         _ if plan.nodes >= 2 && plan.shards > 1 && rng.chance(LOST_SYSTEM_GROUP) => {
             Some(PartialOutage::SystemGroup)
         }
-        _ => (plan.nodes == 3 && rng.chance(HASTY_REMOVAL)).then_some(PartialOutage::BeforeRemoval),
+        _ if plan.nodes == 3 && rng.chance(HASTY_REMOVAL) => Some(PartialOutage::BeforeRemoval),
+        _ if has_peers && rng.chance(LASTING_CLONE) => {
+            Some(PartialOutage::Clone).filter(|_| Feature::Clones.is_enabled())
+        }
+        _ if has_peers && rng.chance(DIVIDED_FOUNDERS) => {
+            Some(PartialOutage::DividedFounders).filter(|_| Feature::ForeignClusters.is_enabled())
+        }
+        _ => None,
     };
     plan.outage = outage.filter(|_| Feature::Outages.is_enabled());
     if rng.chance(IDLE) && Feature::IdleHours.is_enabled() {
         plan.idle_hours = log_uniform(rng, 2, 72);
     }
     plan.finale = finale(plan, rng).filter(|_| Feature::Finales.is_enabled());
-    let has_peers = plan.nodes >= 2 && plan.deployment == Deployment::Listed;
-    if has_peers && plan.outage.is_none() && rng.chance(LASTING_CLONE) {
-        plan.outage = Some(PartialOutage::Clone).filter(|_| Feature::Clones.is_enabled());
-    }
 }
 
 fn finale(plan: &Plan, rng: &mut Rng) -> Option<Finale> {
