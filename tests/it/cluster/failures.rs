@@ -16,16 +16,6 @@ use sisyphus::{
 
 use crate::cluster::harness::*;
 
-/// Limits with an election timeout of seconds, so that elections happen only through a transfer.
-fn long_election_timeout() -> Limits {
-    Limits {
-        tick_ms: 10,
-        heartbeat_ticks: 5,
-        election_ticks: 250,
-        ..Limits::test_min()
-    }
-}
-
 /// Waits for a leader other than `old`. Without a transfer there is none, because `old` still sends heartbeats.
 async fn new_leader(cluster: &Cluster, old: NodeId) -> NodeId {
     let other = async {

@@ -24,6 +24,16 @@ use crate::cluster::stalling_disk::StallingDisk;
 /// Timeout of every step.
 pub const PATIENCE: Duration = Duration::from_secs(10);
 
+/// Limits with an election timeout of seconds, so that elections happen only through a transfer.
+pub fn long_election_timeout() -> Limits {
+    Limits {
+        tick_ms: 10,
+        heartbeat_ticks: 5,
+        election_ticks: 250,
+        ..Limits::test_min()
+    }
+}
+
 /// The running nodes by id. Nodes outside the map are unreachable.
 #[derive(Clone, Default)]
 pub struct Net {

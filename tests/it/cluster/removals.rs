@@ -2,7 +2,6 @@
 
 use sisyphus::{
     cluster::AdminCommand,
-    config::Limits,
     node::AdminResult,
     types::{NodeId, ShardId},
 };
@@ -11,13 +10,7 @@ use crate::cluster::harness::*;
 
 /// Returns three nodes that have applied a write, their leader, and its followers.
 async fn settled() -> (Cluster, NodeId, Vec<NodeId>) {
-    let limits = Limits {
-        tick_ms: 10,
-        heartbeat_ticks: 5,
-        election_ticks: 100,
-        ..Limits::test_min()
-    };
-    let cluster = Cluster::new(3, limits).await;
+    let cluster = Cluster::new(3, long_election_timeout()).await;
     for gateway in cluster.gateways.values() {
         write(gateway, "k", "v").await;
     }
