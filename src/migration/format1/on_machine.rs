@@ -24,6 +24,7 @@ const MEMTABLE_BYTES: usize = 16 << 20;
 /// files in `to`, and the call can be repeated.
 ///
 /// ```no_run
+/// # mod sisyphus { pub use {sisyphus_env as env, sisyphus_migration as migration, sisyphus_store as store}; }
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
 /// use std::{path::Path, sync::Arc};
 /// use sisyphus::{env::OsDisk, migration::migrate, store::{Store, StoreOptions}};
