@@ -145,6 +145,17 @@ pub trait File: Send + Sync + 'static {
     async fn append(&self, bytes: &[u8]) -> DiskResult<u64>;
     /// Writes in place. The file grows if the bytes reach beyond its end.
     async fn write_at(&self, offset: u64, bytes: &[u8]) -> DiskResult<()>;
+    /// Does the same as [`Self::write_at`] followed by [`Self::sync`]. The bytes stay as they are, but may be lent to another
+    /// thread meanwhile.
+    #[doc(hidden)]
+    async fn write_synced(&self, offset: u64, bytes: &mut Vec<u8>) -> DiskResult<()> {
+        self.write_at(offset, bytes).await?;
+        let synced = self.sync().await;
+        synced.map_err(|error| DiskError {
+            op: "sync",
+            ..error
+        })
+    }
     /// Does the same as [`Self::write_at`] on the calling thread, without a future: for writers whose latency
     /// matters. `None` if the disk does not support it: then nothing was written, and `write_at` must be
     /// awaited.

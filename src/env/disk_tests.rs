@@ -298,3 +298,24 @@ fn a_sync_runs_on_the_calling_thread_only_if_it_is_fast_and_other_threads_exist(
         "the first sync has an unknown duration"
     );
 }
+
+#[test]
+fn a_cancelled_synced_write_returns_its_bytes_and_writes_nothing_later() {
+    let scratch = tempdir().unwrap();
+    let mut builder = tokio::runtime::Builder::new_current_thread();
+    let runtime = builder.max_blocking_threads(1).build().unwrap();
+    runtime.block_on(async {
+        let disk = OsDisk::open(scratch.path()).unwrap();
+        let file = disk.create("log").await.unwrap();
+        let mut bytes = b"batch".to_vec();
+        let (release, released) = tokio::sync::oneshot::channel::<()>();
+        tokio::select! {
+            biased;
+            _ = super::run_blocking(|| released.blocking_recv()) => unreachable!(),
+            _ = file.write_synced(100, &mut bytes) => unreachable!("the only thread is taken"),
+            () = async {} => drop(release),
+        }
+        file.write_synced(0, &mut bytes).await.unwrap();
+        assert_eq!(file.read_at(0, 200).await.unwrap(), "batch");
+    });
+}

@@ -65,20 +65,27 @@ impl ActiveSegment {
         self.header.sequence.position(self.end)
     }
 
-    /// Writes a batch, which is not durable yet. The offset is counted here: there is no other writer, and
+    /// Writes a batch, and syncs if `to_sync`. The offset is counted here: there is no other writer, and
     /// asking the disk for the file's length costs as much as a small write.
     pub(super) async fn write(&mut self, batch: &mut Vec<u8>, to_sync: bool) -> DiskResult<()> {
         let length = batch.len();
         let end = self.pad(batch, to_sync);
-        let mut result = self.file.write_at(self.end, batch).await;
+        let mut result = self.write_once(batch, to_sync).await;
         batch.truncate(length);
         if self.lacks_room_for_zeros(&result, end, length) {
-            result = self.file.write_at(self.end, batch).await;
+            result = self.write_once(batch, to_sync).await;
         }
         self.wrote(result, length, end)
     }
 
-    /// Does the same as [`Self::write`], and syncs if `to_sync`, on the calling thread. `None` if the disk
+    async fn write_once(&self, batch: &mut Vec<u8>, to_sync: bool) -> DiskResult<()> {
+        match to_sync {
+            true => self.file.write_synced(self.end, batch).await,
+            false => self.file.write_at(self.end, batch).await,
+        }
+    }
+
+    /// Does the same as [`Self::write`] on the calling thread. `None` if the disk
     /// does not support it; then nothing was written.
     pub(super) fn write_now(
         &mut self,
@@ -117,7 +124,9 @@ impl ActiveSegment {
     /// Returns whether the batch failed with its zeros and may fit without them. In that case the following
     /// batches are written without zeros too, up to where these would have ended.
     fn lacks_room_for_zeros(&self, result: &DiskResult<()>, end: u64, length: usize) -> bool {
-        let is_full = |error: &DiskError| error.kind == ErrorKind::StorageFull;
+        // A sync is never repeated: the first one may have dropped earlier writes.
+        let is_full =
+            |error: &DiskError| error.kind == ErrorKind::StorageFull && error.op != "sync";
         end > self.end + length as u64 && result.as_ref().is_err_and(is_full)
     }
 

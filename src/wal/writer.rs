@@ -211,7 +211,6 @@ impl Wal {
         let file = self.current.file.clone();
         let result = async {
             self.write_buffer(true).await?;
-            file.sync().await?;
             file.write_at(offset, &right).await?;
             self.write_and_sync().await
         };
@@ -271,15 +270,17 @@ impl Wal {
     }
 
     async fn write_and_sync(&mut self) -> DiskResult<()> {
-        self.write_buffer(true).await?;
-        if self.durable == self.written {
+        if self.buffer.is_empty() && self.durable == self.written {
             return Ok(());
         }
         while let Some((segment, file)) = self.pool.unsynced.oldest() {
             file.sync().await?;
             self.pool.unsynced.close_before(segment.next());
         }
-        self.current.file.sync().await?;
+        match self.buffer.is_empty() {
+            true => self.current.file.sync().await?,
+            false => self.write_buffer(true).await?,
+        }
         self.durable = self.written;
         Ok(())
     }

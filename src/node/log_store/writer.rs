@@ -1,7 +1,7 @@
 //! The log writer: the stage that makes the logs durable, one task for all shards. Everything that was queued
 //! during the last sync is the next batch, and shares one sync.
 //!
-//! The sync runs on a blocking thread, so that a hanging disk cannot block the process. That costs a single client two wake-ups of
+//! The write and the sync run on a blocking thread, so that a hanging disk cannot block the process. That costs a single client two wake-ups of
 //! a thread on each node.
 //!
 //! If no job follows a batch for [`PROOF_DELAY`], or the node stops, the writer commits one proof that the batch is durable. No

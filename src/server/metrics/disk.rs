@@ -130,6 +130,11 @@ impl File for MeasuredFile {
     async fn write_at(&self, offset: u64, bytes: &[u8]) -> DiskResult<()> {
         self.inner.write_at(offset, bytes).await
     }
+    async fn write_synced(&self, offset: u64, bytes: &mut Vec<u8>) -> DiskResult<()> {
+        self.timer
+            .time(self.inner.write_synced(offset, bytes))
+            .await
+    }
     fn write_now(&self, offset: u64, bytes: &[u8]) -> Option<DiskResult<()>> {
         self.inner.write_now(offset, bytes)
     }

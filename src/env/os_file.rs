@@ -1,0 +1,241 @@
+//! A file of the real disk.
+
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "env is the access to the environment"
+)]
+
+use std::{
+    fs, io, mem,
+    os::unix::fs::FileExt,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Instant,
+};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use parking_lot::Mutex;
+use rustix::{buffer::spare_capacity, io::Errno};
+use tokio::{
+    runtime::{Handle, RuntimeFlavor},
+    sync::Semaphore,
+};
+
+use super::{DiskError, DiskResult, File, on_drop::OnDrop, os_bad_sectors, platform};
+
+/// The largest read that allocates its buffer without asking for the file's length first.
+const READ_UNCHECKED_BYTES_MAX: usize = 1 << 20;
+
+/// The number of reads on blocking threads at a time. Further ones wait, so that syncs find a thread.
+const COLD_READS_MAX: usize = 64;
+
+/// A large read counts once for each so many bytes. That bounds the memory of values that no request has been charged for yet.
+const COLD_READ_BYTES: usize = 256 << 10;
+
+static COLD_READS: Semaphore = Semaphore::const_new(COLD_READS_MAX);
+
+/// The longest duration of a sync that counts as fast, in microseconds. A read that the device must answer
+/// takes about as long.
+const FAST_SYNC_US_MAX: u64 = 500;
+
+/// The largest write at an offset, in bytes. Linux caches a larger one in folios of its size, and ext4 then visits
+/// every block of a folio for each small write and sync within it.
+const WRITE_BYTES_MAX: usize = 16 << 10;
+
+/// The bytes after which a write at an offset lets other tasks run. Megabytes of fresh pages can take tens of milliseconds.
+const TURN_BYTES: usize = 256 << 10;
+
+/// An open file, with its path for errors.
+#[derive(Debug)]
+pub(super) struct OsFile {
+    file: Arc<TimedFile>,
+    path: String,
+}
+
+/// A file with the duration of its last sync.
+#[derive(Debug)]
+struct TimedFile {
+    file: fs::File,
+    /// The duration of the last sync in microseconds. At first it is unknown, which counts as the longest.
+    sync_us: AtomicU64,
+}
+
+impl OsFile {
+    pub fn share(path: &str, file: fs::File) -> Arc<dyn File> {
+        Arc::new(OsFile {
+            file: Arc::new(TimedFile {
+                file,
+                sync_us: AtomicU64::new(u64::MAX),
+            }),
+            path: path.to_owned(),
+        })
+    }
+
+    fn named<T>(&self, op: &'static str, result: io::Result<T>) -> DiskResult<T> {
+        result.map_err(|error| DiskError::new(op, &self.path, &error))
+    }
+
+    /// Appends. The file system is asked for the length each time: a stored one would be wrong for a file
+    /// that is open twice, and after a write that failed half-way.
+    fn write_at_end(&self, bytes: &[u8]) -> io::Result<u64> {
+        let offset = self.length()?;
+        self.file.file.write_all_at(bytes, offset)?;
+        Ok(offset)
+    }
+
+    fn length(&self) -> io::Result<u64> {
+        Ok(self.file.file.metadata()?.len())
+    }
+}
+
+impl TimedFile {
+    /// Reads up to the end of the file, into memory that is not cleared first.
+    fn read(&self, offset: u64, length: usize) -> io::Result<Bytes> {
+        let mut length = length;
+        if length > READ_UNCHECKED_BYTES_MAX {
+            let rest = self.file.metadata()?.len().saturating_sub(offset);
+            length = length.min(rest as usize);
+        }
+        let mut bytes = Vec::with_capacity(length);
+        while bytes.len() < length {
+            let at = offset + bytes.len() as u64;
+            match rustix::io::pread(&self.file, spare_capacity(&mut bytes), at) {
+                Ok(0) => break,
+                Ok(_) | Err(Errno::INTR) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        bytes.truncate(length);
+        Ok(bytes.into())
+    }
+
+    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let offsets = (offset..=u64::MAX).step_by(WRITE_BYTES_MAX);
+        let mut pieces = bytes.chunks(WRITE_BYTES_MAX).zip(offsets);
+        pieces.try_for_each(|(piece, at)| self.file.write_all_at(piece, at))
+    }
+
+    /// Syncs the data and length.
+    fn sync(&self) -> io::Result<()> {
+        let begin = Instant::now();
+        let synced = platform::sync(&self.file);
+        let took_us = begin.elapsed().as_micros() as u64;
+        self.sync_us.store(took_us, Ordering::Relaxed);
+        synced
+    }
+
+    fn is_fast(&self) -> bool {
+        self.sync_us.load(Ordering::Relaxed) <= FAST_SYNC_US_MAX
+    }
+}
+
+#[async_trait]
+impl File for OsFile {
+    async fn read_at(&self, offset: u64, length: usize) -> DiskResult<Bytes> {
+        // A read that waits for the device, or copies much, would stop all tasks of this thread.
+        if length <= READ_UNCHECKED_BYTES_MAX {
+            let mut bytes = vec![0; length];
+            // The offset with all bits set would stand for the position of the file.
+            match platform::read_cached(&self.file.file, &mut bytes, offset.min(u64::MAX - 1)) {
+                Some(read) if read == length => return Ok(bytes.into()),
+                Some(_) => {}
+                None => {
+                    if let Ok(read) = self.file.read(offset, length) {
+                        return Ok(read);
+                    }
+                }
+            }
+        }
+        let share = length.div_ceil(COLD_READ_BYTES).clamp(1, COLD_READS_MAX);
+        let share = COLD_READS.acquire_many(share as u32).await;
+        let (file, path) = (self.file.clone(), self.path.clone());
+        let read =
+            move || os_bad_sectors::classify(&file.file, &path, || file.read(offset, length));
+        // The share lasts until this task has the bytes, or until a read that was cancelled has ended.
+        let read = move || Ok((read()?, share));
+        Ok(blocking("read", &self.path, read).await?.0)
+    }
+
+    fn prefetch(&self, offset: u64, length: u64) {
+        platform::prefetch(&self.file.file, offset, length);
+    }
+
+    async fn append(&self, bytes: &[u8]) -> DiskResult<u64> {
+        self.named("append", self.write_at_end(bytes))
+    }
+
+    async fn write_at(&self, offset: u64, bytes: &[u8]) -> DiskResult<()> {
+        let offsets = (offset..=u64::MAX).step_by(TURN_BYTES);
+        for (part, at) in bytes.chunks(TURN_BYTES).zip(offsets) {
+            if at > offset {
+                tokio::task::yield_now().await;
+            }
+            self.named("write", self.file.write(at, part))?;
+        }
+        Ok(())
+    }
+
+    async fn write_synced(&self, offset: u64, bytes: &mut Vec<u8>) -> DiskResult<()> {
+        let file = self.file.clone();
+        let lent = Arc::new(Mutex::new(mem::take(bytes)));
+        let source = lent.clone();
+        // A cancelled call writes nothing after this, because its file may be opened again.
+        let _take_back = OnDrop(|| *bytes = mem::take(&mut lent.lock()));
+        let write = move || {
+            file.write(offset, &source.lock())?;
+            Ok(file.sync())
+        };
+        let synced = blocking("write", &self.path, write).await?;
+        self.named("sync", synced)
+    }
+
+    fn write_now(&self, offset: u64, bytes: &[u8]) -> Option<DiskResult<()>> {
+        Some(self.named("write", self.file.write(offset, bytes)))
+    }
+
+    fn write_synced_now(&self, offset: u64, bytes: &[u8]) -> Option<DiskResult<()>> {
+        if !self.file.is_fast() || !has_other_threads() {
+            return None;
+        }
+        let written = self.named("write", self.file.write(offset, bytes));
+        Some(written.and_then(|()| self.named("sync", self.file.sync())))
+    }
+
+    async fn truncate(&self, length: u64) -> DiskResult<()> {
+        let file = self.file.clone();
+        blocking("truncate", &self.path, move || file.file.set_len(length)).await
+    }
+
+    async fn sync(&self) -> DiskResult<()> {
+        let file = self.file.clone();
+        blocking("sync", &self.path, move || file.sync()).await
+    }
+
+    async fn length(&self) -> DiskResult<u64> {
+        self.named("length", self.length())
+    }
+}
+
+/// Returns whether other tasks of the runtime continue while this thread blocks for a moment.
+fn has_other_threads() -> bool {
+    Handle::try_current().is_ok_and(|runtime| {
+        let is_shared = runtime.runtime_flavor() == RuntimeFlavor::MultiThread;
+        is_shared && runtime.metrics().num_workers() > 1
+    })
+}
+
+/// Runs an operation that may wait for the device on a blocking thread.
+pub(super) async fn blocking<T: Send + 'static>(
+    op: &'static str,
+    path: &str,
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> DiskResult<T> {
+    let result = tokio::task::spawn_blocking(work).await;
+    // The task ends without a result only when the runtime is shutting down.
+    let result = result.unwrap_or_else(|stopped| Err(io::Error::other(stopped)));
+    result.map_err(|error| DiskError::new(op, path, &error))
+}
