@@ -48,6 +48,7 @@ mod rate;
 mod read_only_disk;
 pub mod simulator;
 pub mod task;
+mod threads;
 mod time;
 pub mod watch;
 
@@ -73,3 +74,4 @@ pub use process_usage::ProcessUsage;
 pub use rate::{RateLimiter, TokenBucket};
 #[doc(hidden)]
 pub use read_only_disk::{ReadOnlyDisk, resolve_path};
+pub use threads::{movable, serving_runtime};

@@ -33,7 +33,7 @@ where
     F::Output: Send + 'static,
 {
     // As a `dyn`, the task's code is generated once for both runtimes, and tokio's once for all tasks.
-    let future = boxed(future);
+    let future = super::threads::in_current_group(future);
     JoinHandle(match simulator::installed() {
         None => Spawned::Tokio(tokio::spawn(future)),
         Some(simulator) => {

@@ -15,7 +15,7 @@ use tokio::runtime::{Builder, Runtime};
 // The name by which the files of this crate import another layer.
 use sisyphus_env as env;
 
-use crate::env::start_background_threads;
+use crate::env::{serving_runtime, start_background_threads};
 
 /// The most threads for flushes and compactions.
 const BACKGROUND_THREADS_MAX: usize = 4;
@@ -38,35 +38,36 @@ impl GoSwitch for Arg {
     }
 }
 
-/// Creates the async runtime, with one worker thread fewer than there are cores. The spare core is left
-/// to the kernel and to the threads that block on the disk. With two cores there is a single thread, so
-/// that passing work between tasks wakes no other thread; a write then costs a fifth less CPU time.
-/// `SISYPHUS_THREADS` sets another number. Errors: that is invalid.
-pub fn runtime() -> io::Result<Runtime> {
-    let threads = match std::env::var_os("SISYPHUS_THREADS") {
-        None => available_parallelism().map_or(1, NonZero::get) - 1,
-        Some(text) => {
-            let number = text
-                .to_str()
-                .and_then(|text| text.parse::<NonZero<u8>>().ok());
-            let problem = format!("SISYPHUS_THREADS is {text:?}: use a number from 1 to 255");
-            number.ok_or(io::Error::other(problem))?.get().into()
-        }
+/// Returns the number of threads for tasks: one fewer than there are cores. The spare core is left to the kernel and to the
+/// threads that block on the disk. `SISYPHUS_THREADS` sets another number. Errors: that is invalid.
+fn thread_count() -> io::Result<usize> {
+    let Some(text) = std::env::var_os("SISYPHUS_THREADS") else {
+        let cores = available_parallelism().map_or(1, NonZero::get);
+        return Ok((cores - 1).max(1));
     };
-    match threads {
-        0 | 1 => Builder::new_current_thread().enable_all().build(),
-        _ => Builder::new_multi_thread()
+    let number = text
+        .to_str()
+        .and_then(|text| text.parse::<NonZero<u8>>().ok());
+    let problem = format!("SISYPHUS_THREADS is {text:?}: use a number from 1 to 255");
+    Ok(number.ok_or(io::Error::other(problem))?.get().into())
+}
+
+/// Creates the async runtime of a client.
+pub fn runtime() -> io::Result<Runtime> {
+    match thread_count()? {
+        1 => Builder::new_current_thread().enable_all().build(),
+        threads => Builder::new_multi_thread()
             .worker_threads(threads)
             .enable_all()
             .build(),
     }
 }
 
-/// Creates the same runtime, and up to as many threads for flushes and compactions.
+/// Creates the runtime of a server, and up to as many threads for flushes and compactions.
 pub fn server_runtime() -> io::Result<Runtime> {
-    let runtime = runtime()?;
-    start_background_threads(runtime.metrics().num_workers().min(BACKGROUND_THREADS_MAX))?;
-    Ok(runtime)
+    let threads = thread_count()?;
+    start_background_threads(threads.min(BACKGROUND_THREADS_MAX))?;
+    serving_runtime(threads)
 }
 
 /// Creates an async runtime that uses all cores, for work that no client waits for.

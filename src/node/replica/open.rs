@@ -29,7 +29,7 @@ use super::{
 use crate::{
     cluster::Roster,
     env::{
-        rare,
+        movable, rare,
         task::{Receiver, Sender, Tasks, channel, watch},
     },
     machine::{Machine, Reader},
@@ -143,8 +143,8 @@ impl Pipeline {
     /// Starts the tasks.
     pub(crate) fn start(self) -> (Shard, ReplicaTasks) {
         let (mut applier, mut replica_loop) = (Tasks::default(), Tasks::default());
-        applier.spawn(self.applier.run(self.completions));
-        replica_loop.spawn(self.replica.run(self.inputs));
+        applier.spawn(movable(self.applier.run(self.completions)));
+        replica_loop.spawn(movable(self.replica.run(self.inputs)));
         let tasks = ReplicaTasks {
             applier,
             replica_loop,

@@ -6,12 +6,10 @@
 
 use std::time::Duration;
 
-use hyper_util::{
-    rt::{TokioExecutor, TokioTimer},
-    server::conn::auto::Builder,
-};
+use hyper::rt::Executor;
+use hyper_util::{rt::TokioTimer, server::conn::auto::Builder};
 
-use crate::{framing::PREFIX_BYTES, peers::KEEP_ALIVE};
+use crate::{env::task::spawn, framing::PREFIX_BYTES, peers::KEEP_ALIVE};
 
 /// Maximum number of concurrent requests per connection.
 const STREAMS_MAX: u32 = 4_096;
@@ -70,7 +68,7 @@ impl Http2Settings {
     };
 
     /// Applies the settings to a connection.
-    pub(super) fn apply(&self, builder: &mut Builder<TokioExecutor>) {
+    pub(super) fn apply(&self, builder: &mut Builder<StreamExecutor>) {
         builder
             .http2()
             .timer(TokioTimer::new())
@@ -90,5 +88,15 @@ impl Http2Settings {
     const fn outlasts_frames_of(&self, bytes: usize) -> bool {
         self.stream_window as usize / bytes * FRAME_COST_BYTES
             <= self.connection_window as usize / 2
+    }
+}
+
+/// Starts the task of a stream, which stays on the thread of its connection.
+#[derive(Clone, Copy)]
+pub(super) struct StreamExecutor;
+
+impl<F: Future<Output = ()> + Send + 'static> Executor<F> for StreamExecutor {
+    fn execute(&self, stream: F) {
+        spawn(stream);
     }
 }

@@ -49,9 +49,10 @@ use std::{
 
 use hyper::{Request, Response, body::Incoming, service::service_fn};
 use hyper_util::{
-    rt::{TokioExecutor, TokioIo, TokioTimer},
+    rt::{TokioIo, TokioTimer},
     server::conn::auto::Builder,
 };
+use sisyphus_env::movable;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
@@ -63,6 +64,7 @@ use self::{
     authority::ValidAuthority,
     budget::{ConnectionBudget, UsedMemory},
     coalescing::Coalescing,
+    http2::StreamExecutor,
     oversized::OversizedResponses,
     reservation::Reservations,
     response_body::ResponseBody,
@@ -238,12 +240,10 @@ impl<H: PortProtocol> ServerPort<H> {
                     let Some(slot) = port.limits.slots.take().await else {
                         continue;
                     };
-                    connections.spawn(port.clone().connected(
-                        stream,
-                        remote,
-                        slot,
-                        stopping.clone(),
-                    ));
+                    let served = port
+                        .clone()
+                        .connected(stream, remote, slot, stopping.clone());
+                    connections.spawn(movable(served));
                 }
                 // The client has gone; the next one is not affected.
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
@@ -408,8 +408,8 @@ impl<H: Handler> ServerPort<H> {
         }
     }
 
-    fn protocol(&self) -> Builder<TokioExecutor> {
-        let mut builder = Builder::new(TokioExecutor::new());
+    fn protocol(&self) -> Builder<StreamExecutor> {
+        let mut builder = Builder::new(StreamExecutor);
         // Without the header `date`: its library panics if the system's clock is before 1970.
         builder
             .http1()

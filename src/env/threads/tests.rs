@@ -1,0 +1,83 @@
+//! Tests of the moves between threads.
+
+use std::{thread::current, time::Duration};
+
+use super::{
+    balance::{GroupMoves, plan_moves},
+    *,
+};
+use crate::task::{JoinError, oneshot, sleep, spawn, yield_now};
+
+/// Moves the group of the running task, and returns as soon as that runs there.
+async fn move_to(thread: usize) {
+    let group = GROUP.with_borrow(Clone::clone).unwrap();
+    loop {
+        group.thread.store(thread, Relaxed);
+        yield_now().await;
+        if group.thread.load(Relaxed) == thread {
+            return;
+        }
+    }
+}
+
+#[test]
+fn groups_leave_a_saturated_thread_and_return_when_the_load_falls() {
+    let moves = |to, count| Some(GroupMoves { to, count });
+    assert_eq!(plan_moves(&[0.7, 0.0, 0.0], 0, 100), None);
+    assert_eq!(plan_moves(&[0.9, 0.5, 0.0], 0, 100), moves(1, 25));
+    assert_eq!(plan_moves(&[0.9, 0.7, 0.0], 0, 2), moves(2, 1));
+    assert_eq!(plan_moves(&[0.9, 0.8, 0.8], 0, 100), None);
+    assert_eq!(plan_moves(&[0.1, 1.0, 0.0], 1, 1), None);
+    assert_eq!(plan_moves(&[0.4, 0.3, 0.0], 1, 10), None);
+    assert_eq!(plan_moves(&[0.6, 0.2, 0.1], 2, 10), moves(1, 10));
+}
+
+#[test]
+fn a_task_follows_its_group_and_an_idle_group_returns() {
+    serving_runtime(3).unwrap().block_on(movable(async {
+        let first = current().id();
+        let child = spawn(async {
+            while current().name() != Some("serving-2") {
+                sleep(Duration::from_millis(1)).await;
+            }
+        });
+        while !child.is_finished() {
+            move_to(2).await;
+        }
+        child.await.unwrap();
+        while current().id() != first {
+            sleep(Duration::from_millis(5)).await;
+        }
+    }));
+}
+
+#[test]
+fn a_task_that_is_aborted_on_another_thread_is_gone_when_it_has_been_awaited() {
+    serving_runtime(2).unwrap().block_on(async {
+        for _ in 0..100 {
+            let (moved, state) = oneshot::channel();
+            let task = spawn(movable(async {
+                let state = Arc::new(());
+                move_to(1).await;
+                moved.send(Arc::downgrade(&state)).unwrap();
+                pending::<()>().await;
+            }));
+            let state = state.await.unwrap();
+            task.abort();
+            assert_eq!(task.await, Err(JoinError::Cancelled));
+            assert_eq!(state.strong_count(), 0);
+        }
+    });
+}
+
+#[test]
+fn an_output_and_a_panic_on_another_thread_reach_the_caller() {
+    serving_runtime(2).unwrap().block_on(async {
+        let divide = async |divisor: u32| {
+            move_to(1).await;
+            6 / divisor
+        };
+        assert_eq!(spawn(movable(divide(2))).await, Ok(3));
+        assert_eq!(spawn(movable(divide(0))).await, Err(JoinError::Panicked));
+    });
+}
