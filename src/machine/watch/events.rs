@@ -3,6 +3,9 @@
 //! The last changes are in memory, once for all watches (`RecentEvents`). Older ones are read from the store by the
 //! revision index (`catch_up`), so a watch that resumes costs as much as the events that it missed. There is no queue per
 //! watch: it is only told that it has events (`dispatcher`), and whoever falls behind reads older ones.
+//!
+//! An event in memory shares the buffer of its entry, which may also hold a branch that did not run, or neighbouring entries. So a
+//! revision counts as at least the entries since the revision before.
 
 use std::{cmp::Ordering, collections::VecDeque, sync::Arc};
 
@@ -61,7 +64,10 @@ struct Recent {
     revisions: VecDeque<RevisionEvents>,
     /// The number of changes.
     events: usize,
+    /// The memory that they hold, in bytes.
     bytes: usize,
+    /// The size of the entries since the last revision.
+    entry_bytes: usize,
     /// The largest size of the changes in bytes.
     bytes_max: usize,
     /// All changes after this revision are there.
@@ -74,7 +80,9 @@ pub struct RevisionEvents {
     pub(crate) revision: Revision,
     /// The changes by key, each with the number of its operation.
     pub(crate) events: Arc<[(u32, ChangeEvent)]>,
+    /// Their size, and the memory that they may keep alive, in bytes.
     bytes: usize,
+    held_bytes: usize,
 }
 
 impl RecentEvents {
@@ -123,6 +131,11 @@ impl RecentEvents {
         recent.trim(RECENT_MAX);
     }
 
+    /// Counts an entry that is about to be applied.
+    pub fn count_entry(&self, bytes: usize) {
+        self.recent.write().entry_bytes += bytes;
+    }
+
     /// Adds the changes of the next revision, and wakes the watches that they concern.
     pub fn add(&self, changes: &TxnOverlay, revision: Revision) {
         let events_max = rare::bound("recent changes", RECENT_MAX, 1);
@@ -130,7 +143,9 @@ impl RecentEvents {
             self.forget(revision);
         } else {
             let added = RevisionEvents::new(changes, revision);
-            self.recent.write().add(added, events_max);
+            let mut recent = self.recent.write();
+            let entry_bytes = std::mem::take(&mut recent.entry_bytes);
+            recent.add(added.holding(entry_bytes), events_max);
         }
         self.dispatcher.dispatch(changes, revision);
     }
@@ -279,7 +294,7 @@ impl Recent {
     /// Adds a revision, and makes room for it.
     fn add(&mut self, added: RevisionEvents, events_max: usize) {
         self.events += added.events.len();
-        self.bytes += added.bytes;
+        self.bytes += added.held_bytes;
         self.revisions.push_back(added);
         self.trim(events_max);
     }
@@ -294,7 +309,7 @@ impl Recent {
     fn pop(&mut self) -> Option<RevisionEvents> {
         let oldest = self.revisions.pop_front()?;
         self.events -= oldest.events.len();
-        self.bytes -= oldest.bytes;
+        self.bytes -= oldest.held_bytes;
         self.after = oldest.revision;
         Some(oldest)
     }
@@ -311,11 +326,19 @@ impl RevisionEvents {
 
     /// Takes changes that are ordered by key.
     pub(crate) fn of(revision: Revision, events: Arc<[(u32, ChangeEvent)]>) -> Self {
+        let bytes = events.iter().map(|(_, event)| event.bytes()).sum();
         RevisionEvents {
             revision,
-            bytes: events.iter().map(|(_, event)| event.bytes()).sum(),
             events,
+            bytes,
+            held_bytes: bytes,
         }
+    }
+
+    /// Counts the changes as at least so much memory.
+    fn holding(self, bytes: usize) -> Self {
+        let held_bytes = self.bytes.max(bytes);
+        RevisionEvents { held_bytes, ..self }
     }
 
     /// Returns the changes that a filter accepts; `None` if there are none.
@@ -338,7 +361,8 @@ impl RevisionEvents {
         }
         let mut events = Vec::from_iter(parts.iter().flat_map(|part| part.events.iter().cloned()));
         events.sort_by(|(_, a), (_, b)| a.key.cmp(&b.key));
-        RevisionEvents::of(parts[0].revision, events.into())
+        let held_bytes = parts.iter().map(|part| part.held_bytes).sum();
+        RevisionEvents::of(parts[0].revision, events.into()).holding(held_bytes)
     }
 
     /// Appends the events of a range, in the order of their operations.

@@ -61,3 +61,20 @@ fn the_oldest_revisions_make_room() {
     assert_eq!(recent.read(&KeyRange::all(), 1, 2, 1), None);
     assert!(recent.read(&KeyRange::all(), 2, 2, 1).is_some());
 }
+
+#[test]
+fn small_changes_keep_no_more_large_entries_alive_than_fit_into_the_memory() {
+    let [shard, merged] = [(); 2].map(|()| RecentEvents::new(100_000));
+    let entries = Vec::from_iter((0..50).map(|_| Bytes::from(vec![b'k'; 10_000])));
+    for (revision, entry) in (1..).zip(&entries) {
+        let deletion = Change {
+            operation: 0,
+            to: None,
+            lease_before: 0,
+        };
+        shard.count_entry(entry.len());
+        shard.add(&TxnOverlay::from([(entry.slice(..1), deletion)]), revision);
+        merged.merge([&shard].into_iter(), revision - 1, revision);
+    }
+    assert_eq!(entries.iter().filter(|it| !it.is_unique()).count(), 10);
+}
