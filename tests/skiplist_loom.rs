@@ -16,6 +16,8 @@ mod hash_index;
 mod key_version;
 #[path = "../src/lsm/memtable/leaf.rs"]
 mod leaf;
+#[path = "../src/lsm/memtable/record.rs"]
+mod record;
 #[path = "../src/lsm/memtable/skiplist.rs"]
 mod skiplist;
 #[path = "../src/lsm/memtable/towers.rs"]
@@ -81,7 +83,10 @@ const WRITES: [(&[u8], u64); 6] = [
 
 fn write(writer: &mut SkipListWriter, (key, seq): (&[u8], u64)) {
     let value = Some(key);
-    writer.insert(KeyVersion { key, seq, value }, &[]);
+    writer.insert(
+        KeyVersion { key, seq, value },
+        record::ValueTail::Copied(&[]),
+    );
 }
 
 fn every_interleaving(first: usize, test: fn(usize, u64)) {
@@ -139,8 +144,8 @@ fn a_search_finds_existing_entries_at_any_height() {
             before.iter().for_each(|one| write(&mut writer, *one));
             let reader = loom::thread::spawn(move || {
                 let (key, seq) = before[before.len() - 1];
-                assert_eq!(list.get(key, seq, |found| found.seq), Some(seq));
-                assert_eq!(list.get(b"c", 1, |found| found.seq), None);
+                assert_eq!(list.get(key, seq).map(|(found, _)| found.seq), Some(seq));
+                assert_eq!(list.get(b"c", 1).map(|(found, _)| found.seq), None);
                 // A search for a key never returns an earlier one.
                 let behind = list.seek(b"e", u64::MAX);
                 assert!(behind.entry().is_some_and(|found| found.key >= &b"e"[..]));

@@ -18,6 +18,7 @@ use super::{
     error::{LsmError, Result},
     iter::{DbSnapshot, KeyFilter, Range, ReadView, VersionedValue, prefix_bounds},
     key_version::{KeyVersion, SEQ_MAX, Seq, ValuePart},
+    memtable::ValueTail,
     open::open,
     options::Options,
     restore::Restore,
@@ -102,11 +103,21 @@ impl Db {
     /// tombstone. Returns the size of key and value, in bytes.
     #[doc(hidden)]
     pub fn write_joined(&self, key: &[u8], seq: Seq, value: Option<[&[u8]; 2]>) -> usize {
-        assert!(seq <= SEQ_MAX, "a version number beyond {SEQ_MAX}");
         let (value, tail) = value.map_or((None, &[][..]), |[head, tail]| (Some(head), tail));
-        let entry = KeyVersion { key, seq, value };
+        self.write_version(KeyVersion { key, seq, value }, ValueTail::Copied(tail))
+    }
+
+    /// Does the same without a copy of the second part. The memtable keeps its whole buffer, but counts only that part.
+    #[doc(hidden)]
+    pub fn write_shared(&self, key: &[u8], seq: Seq, head: &[u8], tail: &Bytes) -> usize {
+        let value = Some(head);
+        self.write_version(KeyVersion { key, seq, value }, ValueTail::Shared(tail))
+    }
+
+    fn write_version(&self, entry: KeyVersion<'_>, tail: ValueTail<'_>) -> usize {
+        assert!(entry.seq <= SEQ_MAX, "a version number beyond {SEQ_MAX}");
         self.state.versions.writer().insert_joined(entry, tail);
-        let bytes = entry.bytes() + tail.len();
+        let bytes = entry.bytes() + tail.bytes();
         self.state.work.count_written(bytes);
         bytes
     }

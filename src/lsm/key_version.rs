@@ -20,7 +20,17 @@ pub struct KeyVersion<'a> {
     pub value: Option<&'a [u8]>,
 }
 
-impl KeyVersion<'_> {
+impl<'a> KeyVersion<'a> {
+    /// Returns this version with a value that continues with `tail`. If need be, the two are joined in `buffer`.
+    pub(crate) fn with_tail(mut self, tail: &[u8], buffer: &'a mut Vec<u8>) -> Self {
+        if let Some(first) = self.value.filter(|_| !tail.is_empty()) {
+            first.clone_into(buffer);
+            buffer.extend_from_slice(tail);
+            self.value = Some(buffer);
+        }
+        self
+    }
+
     /// The size of key and value, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         self.key.len() + self.value.map_or(0, <[u8]>::len)
@@ -48,11 +58,15 @@ pub enum ValuePart {
 }
 
 impl ValuePart {
-    /// Returns this part of a value.
-    pub(crate) fn of(self, value: &[u8]) -> &[u8] {
-        match self {
-            ValuePart::Whole => value,
-            ValuePart::Head => &value[..value.len().min(VALUE_HEAD_BYTES)],
+    /// Returns this part of a value that has two pieces.
+    pub(crate) fn of(self, [first, tail]: [&[u8]; 2]) -> [&[u8]; 2] {
+        if self == ValuePart::Whole {
+            return [first, tail];
         }
+        let first = &first[..first.len().min(VALUE_HEAD_BYTES)];
+        [
+            first,
+            &tail[..tail.len().min(VALUE_HEAD_BYTES - first.len())],
+        ]
     }
 }

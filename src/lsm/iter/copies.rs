@@ -15,13 +15,22 @@ pub(super) struct CopyBuffer(BytesMut);
 impl CopyBuffer {
     /// Returns a copy that may share its memory with its neighbours.
     pub(super) fn copy(&mut self, bytes: &[u8]) -> Bytes {
-        if bytes.len() > CHUNK_BYTES_MAX / 4 {
-            return Bytes::copy_from_slice(bytes);
+        self.join(&[bytes])
+    }
+
+    /// Does the same for consecutive pieces.
+    #[inline]
+    pub(super) fn join(&mut self, pieces: &[&[u8]]) -> Bytes {
+        let length: usize = pieces.iter().map(|piece| piece.len()).sum();
+        if length > CHUNK_BYTES_MAX / 4 {
+            return pieces.concat().into();
         }
-        if self.0.capacity() < bytes.len() {
-            self.0 = BytesMut::with_capacity(CHUNK_BYTES_MAX.min(CHUNK_COPIES * bytes.len()));
+        if self.0.capacity() < length {
+            self.0 = BytesMut::with_capacity(CHUNK_BYTES_MAX.min(CHUNK_COPIES * length));
         }
-        self.0.extend_from_slice(bytes);
+        for piece in pieces {
+            self.0.extend_from_slice(piece);
+        }
         self.0.split().freeze()
     }
 }

@@ -53,7 +53,7 @@ impl MergeIter {
     }
 
     /// The current version; `None` at the end. It may have [a reference](Self::reference) in place
-    /// of its value.
+    /// of its value, or only the first piece of one in a memtable.
     pub(crate) fn entry(&self) -> Option<KeyVersion<'_>> {
         self.sources[*self.heap.first()?].entry()
     }

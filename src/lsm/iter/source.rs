@@ -40,7 +40,7 @@ pub(crate) struct RunCursor {
 }
 
 impl MergeSource {
-    /// The version under the cursor; `None` at the end. It may have a reference in place of its value.
+    /// The version under the cursor; `None` at the end. It may have a reference, or only the first piece, in place of its value.
     pub(crate) fn entry(&self) -> Option<KeyVersion<'_>> {
         match self {
             MergeSource::Memory(cursor) | MergeSource::MemoryBack(cursor) => cursor.entry(),
@@ -80,7 +80,7 @@ impl MergeSource {
         match self {
             MergeSource::Memory(cursor) | MergeSource::MemoryBack(cursor) => {
                 let value = cursor.entry().and_then(|entry| entry.value);
-                Ok(value.map(|value| copies.copy(part.of(value))))
+                Ok(value.map(|first| copies.join(&part.of([first, cursor.shared_tail()]))))
             }
             MergeSource::Run(run) => run.value(part).await,
             MergeSource::RunBack(run) => run.value(part).await,

@@ -16,6 +16,7 @@ use std::{
     sync::Arc,
 };
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use rustix::mm::{MapFlags, ProtFlags, madvise, mmap_anonymous, munmap};
 use sisyphus_env::platform::MAPPING_ADVICE;
@@ -44,6 +45,8 @@ pub(crate) struct Arena {
 pub(crate) struct ArenaChunks {
     // Locked once per chunk, never per allocation.
     list: Mutex<Vec<ArenaChunk>>,
+    /// Buffers of others, to which the chunks refer.
+    kept: Mutex<Vec<Bytes>>,
 }
 
 /// A piece of memory from the system.
@@ -95,6 +98,14 @@ impl Arena {
         self.free = self.chunks.grow(chunk);
         self.left = self.chunk_bytes;
         self.carve(layout).expect("a piece fits into a fresh chunk")
+    }
+
+    /// Returns the address of a buffer, which is valid for as long as allocated memory is.
+    pub(crate) fn keep(&mut self, buffer: Bytes) -> NonNull<[u8]> {
+        // The contents of `Bytes` neither move nor change.
+        let address = NonNull::from(&buffer[..]);
+        self.chunks.kept.lock().push(buffer);
+        address
     }
 
     /// Cuts a piece off the current chunk if it has room.

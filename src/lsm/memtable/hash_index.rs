@@ -16,7 +16,7 @@
 use std::ptr::NonNull;
 
 use super::{
-    leaf::{self, VersionRecord},
+    record::{self, VersionRecord},
     sync::{AtomicPtr, AtomicUsize, Ordering},
     towers::TowerNode,
 };
@@ -66,7 +66,7 @@ impl KeyBucket<'_> {
         }
         let record = NonNull::new(self.bucket.record.load(Ordering::Acquire))?;
         // SAFETY: by the promise to `set`, whose store this load has acquired.
-        (unsafe { leaf::entry(record) }.key == self.key).then_some(record)
+        (unsafe { record::entry(record) }.key == self.key).then_some(record)
     }
 
     /// Returns the node of [`Self::newest`] at the time of its insertion. A split may have moved

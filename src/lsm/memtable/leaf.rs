@@ -3,7 +3,6 @@
 //!
 //! ```text
 //! leaf:    order │ next │ prefix of each slot │ record of each slot
-//! record:  header (seq, lengths) │ key │ value
 //! ```
 //!
 //! A slot is written once, before the store that makes it part of the order. The word `order`
@@ -24,32 +23,16 @@ use std::{alloc::Layout, mem::MaybeUninit, ptr::NonNull};
 
 use super::{
     arena::Arena,
+    record::{VersionRecord, entry},
     sync::{AtomicPtr, AtomicU64, LEAF_SLOTS, Ordering, Written},
     towers::TowerNode,
 };
-use crate::lsm::key_version::{KeyVersion, Seq, order};
-
-/// The value length that marks a tombstone.
-const TOMBSTONE: u32 = u32::MAX;
+use crate::lsm::key_version::{Seq, order};
 
 /// The number of bits for a place in the order.
 const PLACE_BITS: usize = 4;
 
 const _: () = assert!(LEAF_SLOTS < 1 << PLACE_BITS && (LEAF_SLOTS + 1) * PLACE_BITS <= 64);
-
-/// A version in memory, followed by its key and its value.
-#[repr(C)]
-pub(crate) struct VersionRecord {
-    header: Written<LeafHeader>,
-}
-
-#[derive(Clone, Copy)]
-struct LeafHeader {
-    seq: Seq,
-    key_length: u32,
-    /// The length of the value, or [`TOMBSTONE`].
-    value_length: u32,
-}
 
 /// The target of a search: the first version at or behind this one.
 #[derive(Clone, Copy)]
@@ -144,63 +127,6 @@ pub(crate) fn prefix(key: &[u8]) -> u64 {
             let mut bytes = [0; 8];
             bytes[..key.len()].copy_from_slice(key);
             u64::from_be_bytes(bytes)
-        }
-    }
-}
-
-/// Copies a version into the arena, with `tail` behind its value. Returns it with its size in bytes.
-pub(crate) fn new_record(
-    arena: &mut Arena,
-    entry: KeyVersion<'_>,
-    tail: &[u8],
-) -> (NonNull<VersionRecord>, usize) {
-    let parts = [entry.key, entry.value.unwrap_or_default(), tail];
-    let header = LeafHeader {
-        seq: entry.seq,
-        key_length: length(entry.key.len()),
-        value_length: (entry.value).map_or(TOMBSTONE, |value| length(value.len() + tail.len())),
-    };
-    let bytes = size_of::<VersionRecord>() + parts.iter().map(|part| part.len()).sum::<usize>();
-    let layout = Layout::from_size_align(bytes, align_of::<VersionRecord>())
-        .expect("keys and values are far smaller than the address space");
-    let record: NonNull<VersionRecord> = arena.allocate(layout).cast();
-    // SAFETY: the piece is used by nobody else, aligned for a record, and `bytes` long: the header,
-    // the key and the value, each where the accessor reads it.
-    unsafe {
-        (&raw mut (*record.as_ptr()).header).write(Written::new(header));
-        let mut next = record.as_ptr().add(1).cast::<u8>();
-        for part in parts {
-            next.copy_from_nonoverlapping(part.as_ptr(), part.len());
-            next = next.add(part.len());
-        }
-    }
-    (record, bytes)
-}
-
-/// The length of a key or value. The layers above limit it to far less.
-fn length(bytes: usize) -> u32 {
-    let length = u32::try_from(bytes).ok();
-    length
-        .filter(|length| *length < TOMBSTONE)
-        .expect("a key or value under 4 GiB")
-}
-
-/// Reads a record.
-///
-/// # Safety The record must be alive for `'a`.
-pub(crate) unsafe fn entry<'a>(record: NonNull<VersionRecord>) -> KeyVersion<'a> {
-    // SAFETY: a reachable record is complete and does not change. Its header contains the lengths
-    // of the key and the value behind it, which `new_record` wrote.
-    unsafe {
-        let header = (*record.as_ptr()).header.get();
-        let key_length = header.key_length as usize;
-        let key = record.as_ptr().add(1).cast::<u8>();
-        let value = (header.value_length != TOMBSTONE)
-            .then(|| std::slice::from_raw_parts(key.add(key_length), header.value_length as usize));
-        KeyVersion {
-            key: std::slice::from_raw_parts(key, key_length),
-            seq: header.seq,
-            value,
         }
     }
 }

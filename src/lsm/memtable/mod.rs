@@ -12,6 +12,7 @@
 mod arena;
 mod hash_index;
 mod leaf;
+mod record;
 mod skiplist;
 mod sync;
 mod towers;
@@ -30,6 +31,7 @@ use super::{
     range_tombstones::MemoryTombstones,
 };
 use crate::rng::Rng;
+pub(crate) use record::ValueTail;
 use skiplist::SkipList;
 pub(crate) use skiplist::SkipListCursor;
 use writer::{SkipListWriter, skip_list};
@@ -90,15 +92,16 @@ impl Memtable {
         if self.bytes.load(Ordering::Relaxed) == 0 {
             return None;
         }
-        self.list.get(key, at, |entry| {
-            let value = entry.value.map(|value| part.of(value));
-            (entry.seq, value.map(Bytes::copy_from_slice))
-        })
+        let (entry, tail) = self.list.get(key, at)?;
+        let value = entry
+            .value
+            .map(|first| part.of([first, tail]).concat().into());
+        Some((entry.seq, value))
     }
 
     /// True if there is a version of `key`.
     pub(crate) fn contains(&self, key: &[u8]) -> bool {
-        self.list.get(key, Seq::MAX, |_| ()).is_some()
+        self.list.get(key, Seq::MAX).is_some()
     }
 
     /// Returns a cursor on the first version at or behind `(key, seq)`.
@@ -151,11 +154,11 @@ impl MemtableWriter {
 
     /// Adds a version. It hides an earlier one with the same key and number.
     pub(crate) fn insert(&mut self, entry: KeyVersion<'_>) {
-        self.insert_joined(entry, &[]);
+        self.insert_joined(entry, ValueTail::Copied(&[]));
     }
 
     /// Does the same for a value that continues with `tail`.
-    pub(crate) fn insert_joined(&mut self, entry: KeyVersion<'_>, tail: &[u8]) {
+    pub(crate) fn insert_joined(&mut self, entry: KeyVersion<'_>, tail: ValueTail<'_>) {
         let bytes = self.list.insert(entry, tail);
         self.memtable.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
@@ -174,6 +177,25 @@ mod tests {
 
     use super::*;
     use sisyphus_fixtures::allocator;
+
+    #[test]
+    fn a_shared_tail_is_not_copied_and_lives_as_long_as_its_last_reader() {
+        let (mut writer, memtable) = Memtable::create(1, 1 << 20);
+        let tail = Bytes::from(vec![7; 5_000]);
+        let (key, value) = (b"key", Some(&b"head"[..]));
+        writer.insert_joined(KeyVersion { key, seq: 1, value }, ValueTail::Shared(&tail));
+        let whole = [b"head", &tail[..]].concat();
+        let read = |part| memtable.get(key, 1, part).unwrap().1.unwrap();
+        assert_eq!(read(ValuePart::Whole), whole);
+        assert_eq!(read(ValuePart::Head), whole[..crate::lsm::VALUE_HEAD_BYTES]);
+        assert!(memtable.bytes() > tail.len());
+        let cursor = memtable.first();
+        drop((writer, memtable));
+        assert_eq!(cursor.shared_tail().as_ptr_range(), tail.as_ptr_range());
+        assert!(!tail.is_unique());
+        drop(cursor);
+        assert!(tail.is_unique());
+    }
 
     fn listed(memtable: &Memtable) -> Vec<(Vec<u8>, Seq, Option<Vec<u8>>)> {
         let mut cursor = memtable.first();

@@ -38,7 +38,8 @@
 use std::sync::Arc;
 
 use super::{
-    leaf::{self, SeekTarget},
+    leaf::SeekTarget,
+    record,
     towers::{LeafPlace, Towers},
 };
 use crate::lsm::key_version::{KeyVersion, Seq};
@@ -66,21 +67,15 @@ impl SkipList {
         self.cursor(self.list.seek(&SeekTarget::new(key, seq)))
     }
 
-    /// Calls `found` with the first version at or behind `(key, seq)`, if it belongs to `key`.
-    pub(crate) fn get<T>(
-        &self,
-        key: &[u8],
-        seq: Seq,
-        found: impl FnOnce(KeyVersion<'_>) -> T,
-    ) -> Option<T> {
-        // SAFETY: the records belong to the list, which `self` keeps alive during the call.
-        let read = |record| unsafe { leaf::entry(record) };
+    /// Returns the first version at or behind `(key, seq)` and its shared tail, if it belongs to `key`.
+    pub(crate) fn get(&self, key: &[u8], seq: Seq) -> Option<(KeyVersion<'_>, &[u8])> {
+        // SAFETY: the records belong to the list, which `self` keeps alive.
+        let read = |record| unsafe { (record::entry(record), record::shared_tail(record)) };
         let newest = self.list.index.bucket(key).newest().map(read);
-        if let Some(entry) = newest.filter(|entry| entry.seq <= seq) {
-            return Some(found(entry));
-        }
-        let entry = read(self.list.seek(&SeekTarget::new(key, seq)).record()?);
-        (entry.key == key).then(|| found(entry))
+        newest.filter(|(entry, _)| entry.seq <= seq).or_else(|| {
+            let next = self.list.seek(&SeekTarget::new(key, seq)).record();
+            next.map(read).filter(|(entry, _)| entry.key == key)
+        })
     }
 
     /// Returns a cursor on the last version in front of `(key, seq)`, or on the last of all if
@@ -107,12 +102,19 @@ impl SkipList {
 }
 
 impl SkipListCursor {
-    /// The version under the cursor; `None` behind the last one.
+    /// The version under the cursor, without its shared tail; `None` behind the last one.
     pub(crate) fn entry(&self) -> Option<KeyVersion<'_>> {
         let record = self.place.record()?;
         // SAFETY: the record belongs to the list, which the cursor keeps alive longer than the
         // borrow that is returned.
-        Some(unsafe { leaf::entry(record) })
+        Some(unsafe { record::entry(record) })
+    }
+
+    /// The rest of that version's value, which is outside the arena.
+    pub(crate) fn shared_tail(&self) -> &[u8] {
+        // SAFETY: as in `entry`.
+        let read = |record| unsafe { record::shared_tail(record) };
+        self.place.record().map_or(&[], read)
     }
 
     /// Moves to the next version. Has no effect behind the last one.

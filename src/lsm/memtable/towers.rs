@@ -14,7 +14,8 @@ use std::{
 use super::{
     arena::{Arena, ArenaChunks},
     hash_index::HashIndex,
-    leaf::{self, Leaf, LeafSlot, SeekTarget, SlotOrder, VersionRecord},
+    leaf::{self, Leaf, LeafSlot, SeekTarget, SlotOrder},
+    record::{self, VersionRecord},
     sync::{AtomicPtr, AtomicU64, AtomicUsize, Ordering, Written},
 };
 
@@ -190,11 +191,11 @@ impl Towers {
             return self.end();
         };
         // SAFETY: the list keeps its records alive.
-        let entry = unsafe { leaf::entry(slot.record) };
+        let entry = unsafe { record::entry(slot.record) };
         let at = place.at - 1;
         let place = LeafPlace { at, ..place };
         // SAFETY: as above.
-        let hides = |slot: LeafSlot| unsafe { leaf::entry(slot.record) };
+        let hides = |slot: LeafSlot| unsafe { record::entry(slot.record) };
         match place.previous().map(hides) {
             Some(other) if (other.key, other.seq) != (entry.key, entry.seq) => place,
             _ => self.seek(&SeekTarget::new(entry.key, entry.seq)),

@@ -14,7 +14,8 @@ use std::{
 use super::{
     arena::Arena,
     hash_index::{HashIndex, KeyBucket},
-    leaf::{self, Leaf, LeafSlot, SeekTarget, VersionRecord},
+    leaf::{self, Leaf, LeafSlot, SeekTarget},
+    record::{self, ValueTail, VersionRecord},
     skiplist::SkipList,
     sync::{AtomicUsize, LEAF_SLOTS, Ordering},
     towers::{LeafPlace, TowerNode, Towers, link, new_node},
@@ -87,9 +88,9 @@ pub(crate) fn skip_list(
 impl SkipListWriter {
     /// Inserts a version, with `tail` behind its value, and returns its size in bytes. It hides an
     /// earlier version with the same key and number. Panics if the key has a newer version.
-    pub(crate) fn insert(&mut self, entry: KeyVersion<'_>, tail: &[u8]) -> usize {
+    pub(crate) fn insert(&mut self, entry: KeyVersion<'_>, tail: ValueTail<'_>) -> usize {
         let target = SeekTarget::new(entry.key, entry.seq);
-        let (record, bytes) = leaf::new_record(&mut self.arena, entry, tail);
+        let (record, bytes) = record::new_record(&mut self.arena, entry, tail);
         if let Some(place) = self.place_at_end(&target) {
             // The key is new, so no bucket has it. Ascending keys would only displace others.
             assert_is_newest(place, &target, entry.key);
@@ -132,7 +133,7 @@ impl SkipListWriter {
         // SAFETY: the list keeps its records alive.
         let newest = bucket
             .newest()
-            .filter(|record| unsafe { leaf::entry(*record) }.seq <= seq)?;
+            .filter(|record| unsafe { record::entry(*record) }.seq <= seq)?;
         let mut node = bucket.node()?;
         for _ in 0..LEAVES_FOLLOWED {
             let start = self.list.start_of(node);
@@ -248,7 +249,7 @@ impl SkipListWriter {
 fn assert_is_newest(place: LeafPlace, target: &SeekTarget<'_>, key: &[u8]) {
     let is_newer_there = place.previous().is_some_and(|slot| {
         // SAFETY: the list keeps its records alive.
-        slot.prefix == target.prefix() && unsafe { leaf::entry(slot.record) }.key == key
+        slot.prefix == target.prefix() && unsafe { record::entry(slot.record) }.key == key
     });
     assert!(
         !is_newer_there,

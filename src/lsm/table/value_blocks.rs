@@ -102,7 +102,7 @@ impl ValueReference {
     pub(super) fn value_in(&self, table: &Table, block: &Block) -> Result<Bytes> {
         let rest = block.payload().get(self.start..);
         let value = rest.and_then(|rest| rest.get(..self.length));
-        let value = value.filter(|value| *ValuePart::Head.of(value) == self.head);
+        let value = value.filter(|value| *ValuePart::Head.of([value, &[]])[0] == self.head);
         let (what, offset) = ("the value that its key refers to", self.start);
         let error = || table.error_in(self.file, self.block, DecodeError { what, offset });
         let value = value.ok_or_else(error)?;

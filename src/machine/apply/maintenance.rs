@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::{
     Machine, MachineError,
     config::HistoryLimit,
-    kv::prefetch::prefetch_entries,
+    kv::{prefetch::prefetch_entries, write_batch::ValueSource},
     types::{Index, LogPosition, Revision},
 };
 
@@ -13,7 +13,14 @@ impl Machine {
     /// Prefetches the keys of entries that are about to be applied: the first of each range, and none of nested
     /// transactions.
     pub fn prefetch<'a>(&self, entries: impl Iterator<Item = &'a Bytes>) {
-        prefetch_entries(self.db(), entries);
+        prefetch_entries(self.db(), &self.writer, entries);
+    }
+
+    /// Has large values stay in their entries until they are [durable](Self::durable). For a caller that keeps the entries in
+    /// memory until then.
+    #[doc(hidden)]
+    pub fn share_values_with_log(&mut self) {
+        self.writer.source = ValueSource::Log;
     }
 
     /// Returns the last entry whose effect is on disk. The log is not needed up to there.

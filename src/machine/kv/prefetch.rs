@@ -5,12 +5,16 @@
 
 use bytes::Bytes;
 
-use super::mvcc;
+use super::{mvcc, write_batch::KeyWriter};
 use crate::{Command, Op, Reader, Request, ShardCommand, lsm::Db, sharding::inner_command};
 
 /// Prefetches the keys of entries that are about to be applied: the first of each range, and none of nested
-/// transactions.
-pub(crate) fn prefetch_entries<'a>(db: &Db, entries: impl Iterator<Item = &'a Bytes>) {
+/// transactions. Those that the writer knows need no read.
+pub(crate) fn prefetch_entries<'a>(
+    db: &Db,
+    writer: &KeyWriter,
+    entries: impl Iterator<Item = &'a Bytes>,
+) {
     for data in entries.take_while(|_| db.wants_prefetch()) {
         let inner = ShardCommand::is_one(data).then(|| inner_command(data));
         let data = inner.flatten().unwrap_or_else(|| data.clone());
@@ -22,7 +26,7 @@ pub(crate) fn prefetch_entries<'a>(db: &Db, entries: impl Iterator<Item = &'a By
         let mut last = None;
         for key in compared.chain(txn.success.iter().filter_map(first_key)) {
             // Most transactions write the key that they have compared.
-            if last.replace(key) != Some(key) {
+            if last.replace(key) != Some(key) && writer.latest(key).is_none() {
                 prefetch(db, key);
             }
         }

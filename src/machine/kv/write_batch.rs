@@ -26,12 +26,26 @@ use crate::{
 /// The number of changes after which the applier yields.
 const SLICE_CHANGES: usize = 1_024;
 
+/// The size from which on a value is not copied from the log, in bytes.
+const SHARED_BYTES_MIN: usize = 512;
+
+/// The origin of the values that are written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ValueSource {
+    /// Entries that stay in memory until their changes are flushed. The engine refers to their large values.
+    Log,
+    /// Buffers that the engine must not keep alive.
+    Transient,
+}
+
 /// Plans and writes the changes of keys. It knows the keys that it wrote last, and yields between slices of its work.
 pub(crate) struct KeyWriter {
     /// The keys that were written last, for the next writes.
     latest: LatestKeys,
     /// The number of changes that were written since the applier has yielded for them.
     unyielded: usize,
+    /// The origin of all values.
+    pub source: ValueSource,
 }
 
 impl KeyWriter {
@@ -40,6 +54,7 @@ impl KeyWriter {
         KeyWriter {
             latest: LatestKeys::new(),
             unyielded: 0,
+            source: ValueSource::Transient,
         }
     }
 
@@ -97,7 +112,7 @@ impl KeyWriter {
             if number > 0 && number.is_multiple_of(slice) {
                 yield_now().await;
             }
-            put_change(storage.db(), key, change, revision);
+            put_change(storage.db(), key, change, revision, self.source);
             put_place(storage.db(), key, change, revision);
         }
         self.unyielded += changes.len();
@@ -126,7 +141,7 @@ impl KeyWriter {
         for changes in steps {
             let revision = state.revision + 1;
             for (key, change) in changes {
-                put_change(db, key, change, revision);
+                put_change(db, key, change, revision, self.source);
                 put_place(db, key, change, revision);
             }
             self.show(state, publisher, changes, revision);
@@ -161,7 +176,13 @@ async fn drop_in_slices(changes: TxnOverlay) {
 }
 
 /// Writes a change as a version, and the lease of its key. Returns their size in bytes.
-pub(crate) fn put_change(db: &Db, key: &[u8], change: &Change, revision: Revision) -> usize {
+pub(crate) fn put_change(
+    db: &Db,
+    key: &[u8],
+    change: &Change,
+    revision: Revision,
+    source: ValueSource,
+) -> usize {
     let Change {
         operation,
         to,
@@ -171,7 +192,11 @@ pub(crate) fn put_change(db: &Db, key: &[u8], change: &Change, revision: Revisio
     let mut bytes = match to {
         Some(kv) => {
             let head = mvcc::record_head(kv, *operation);
-            db.write_joined(&stored, revision, Some([&head, &kv.value]))
+            if source == ValueSource::Log && kv.value.len() >= SHARED_BYTES_MIN {
+                db.write_shared(&stored, revision, &head, &kv.value)
+            } else {
+                db.write_joined(&stored, revision, Some([&head, &kv.value]))
+            }
         }
         None => db.write_joined(&stored, revision, None),
     };

@@ -18,7 +18,7 @@ use crate::{
     env::{Disk, rare},
     kv::{
         cursor::{Change, Cursor, TxnOverlay},
-        write_batch::{put_change, put_place},
+        write_batch::{ValueSource, put_change, put_place},
     },
     lsm::{Db, ValuePart},
     raft::{Base, Membership},
@@ -86,7 +86,13 @@ impl StateImport {
             to: kv,
             lease_before: lease_before.unwrap_or(0),
         };
-        self.unsettled_bytes += put_change(self.machine.db(), &key, &change, revision);
+        self.unsettled_bytes += put_change(
+            self.machine.db(),
+            &key,
+            &change,
+            revision,
+            ValueSource::Transient,
+        );
         if revision >= self.compacted {
             self.unsettled_bytes += put_place(self.machine.db(), &key, &change, revision);
         }

@@ -26,7 +26,7 @@ use crate::{
     kv::{
         cursor::Change,
         mvcc,
-        write_batch::{put_change, put_place},
+        write_batch::{ValueSource, put_change, put_place},
     },
     lsm::ValuePart,
     raft::{Base, Entry, Membership},
@@ -227,7 +227,7 @@ impl RestoredState {
                 to: kv.clone(),
                 lease_before: before.map_or(0, |kv| kv.lease),
             };
-            put_change(db, key, &change, *revision);
+            put_change(db, key, &change, *revision, ValueSource::Transient);
             put_place(db, key, &change, *revision);
         }
         Ok(())

@@ -25,6 +25,12 @@ fn keys_are_prefetched_if_they_are_on_disk_and_reads_miss_the_cache() {
         bench.machine.checkpoint().await.unwrap();
         bench.machine.db().flush().await.unwrap();
         bench.ops(vec![put("rewritten", "")]).await;
+        // A write of a key that is known reads nothing.
+        bench.get("cached", 0).await.unwrap();
+        let known = command(None, always(vec![put("cold", "")])).encode();
+        bench.machine.prefetch([known].iter());
+        assert!(!operations.lock().contains(&"prefetch"));
+        bench.machine.writer.forget_keys();
 
         let prefetches = |key| {
             let entries = [
@@ -35,7 +41,6 @@ fn keys_are_prefetched_if_they_are_on_disk_and_reads_miss_the_cache() {
             bench.machine.prefetch(entries.iter());
             *operations.lock() == ["prefetch"]
         };
-        bench.get("cached", 0).await.unwrap();
         assert_eq!(keys.map(prefetches), [false, true, true, false]);
         assert!(!prefetches("never written"));
         assert!((0..2_000).any(|_| !prefetches("cold")));

@@ -110,6 +110,7 @@ pub(crate) struct Applier {
 impl Applier {
     /// Runs until the replica has ended or the state machine fails.
     pub(crate) async fn run(mut self, done: Sender<StageCompletion>) {
+        self.machine.share_values_with_log();
         while let Some(job) = self.jobs.recv().await {
             let result = match job {
                 ApplierJob::Apply(entries) => self.apply_all(entries, &done).await.map(Some),
