@@ -20,6 +20,7 @@ use crate::{
     memory::Reservation,
     meter::{Shortage, UnitAbort, WorkMeter},
     rng::Rng,
+    script::ScriptInterpreter,
     types::Revision,
 };
 
@@ -72,6 +73,8 @@ pub(crate) struct Workspace {
     pub database: RedisDatabase,
     /// The source of the random numbers of scripts.
     pub rng: Rng,
+    /// The interpreter that an earlier script has left.
+    pub interpreter: Option<ScriptInterpreter>,
     /// The stored keys that were read and are not loaded, each with true if its value is needed.
     pub missing: BTreeMap<Bytes, bool>,
     /// The loaded keys that were read, with their revisions.
@@ -106,6 +109,7 @@ impl Workspace {
             meter: Rc::new(meter),
             database: RedisDatabase::default(),
             rng,
+            interpreter: None,
             missing: BTreeMap::new(),
             read: BTreeMap::new(),
             earlier: StringWrites::new(),

@@ -9,8 +9,9 @@ use bytes::Bytes;
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 
 use super::{
-    FIRST_SCRIPT_BYTES, InstructionMeter, check_length, compile, failure, has_no_writes,
-    interpreter, limits::start_instructions,
+    FIRST_SCRIPT_BYTES, InstructionMeter, check_length, failure, has_no_writes,
+    interpreter::{compile, new_lua},
+    limits::start_instructions,
 };
 use crate::{
     RespServer,
@@ -137,7 +138,7 @@ impl RespServer {
             let work = Rc::new(WorkMeter::new(limit, clock));
             let compiled = InstructionMeter::new(work.clone())
                 .charge(instructions)
-                .and_then(|()| interpreter(FIRST_SCRIPT_BYTES))
+                .and_then(|()| new_lua(FIRST_SCRIPT_BYTES))
                 .and_then(|lua| compile(&lua, &source).map(drop));
             match (work.end_unit(), compiled) {
                 (Some(UnitAbort::Refused(refusal)), _) => Err(refusal),

@@ -133,12 +133,7 @@ static BYTECODE: [OnceLock<Vec<u8>>; LIBRARIES.len()] =
     [const { OnceLock::new() }; LIBRARIES.len()];
 
 /// Returns the functions with which `sandbox.lua` makes the globals.
-pub(super) fn host_functions(
-    lua: &Lua,
-    meter: &InstructionMeter,
-    seed: u64,
-) -> mlua::Result<Table> {
-    lua.set_app_data(Rng::new(seed));
+pub(super) fn host_functions(lua: &Lua, meter: &InstructionMeter) -> mlua::Result<Table> {
     function_table(lua, meter, SANDBOX_FUNCTIONS)
 }
 
@@ -175,15 +170,20 @@ fn library(call: &LibraryCall) -> mlua::Result<MultiValue> {
     }
     let chunk = library
         .source
-        .map(|source| load(call.lua, source, &BYTECODE[index]));
+        .map(|source| load(call.lua, errors::LIBRARY_CHUNK, source, &BYTECODE[index]));
     call.results((functions, chunk.transpose()?))
 }
 
-/// Loads the chunk of a library. Another interpreter compiles it, so that the first run takes no more memory than later ones.
-fn load(lua: &Lua, source: &str, bytecode: &OnceLock<Vec<u8>>) -> mlua::Result<Function> {
+/// Loads a chunk of the server. Another interpreter compiles it, so that the first run takes no more memory than later ones.
+pub(super) fn load(
+    lua: &Lua,
+    name: &str,
+    source: &str,
+    bytecode: &OnceLock<Vec<u8>>,
+) -> mlua::Result<Function> {
     let bytecode = bytecode.get_or_init(|| {
         let compiler = Lua::new();
-        let chunk = compiler.load(source).set_name(errors::LIBRARY_CHUNK);
+        let chunk = compiler.load(source).set_name(name);
         chunk
             .into_function()
             .expect("a library compiles")

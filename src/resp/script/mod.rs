@@ -1,6 +1,6 @@
 //! Scripts in Lua 5.1.
 //!
-//! Each run has an interpreter of its own, on a thread that no task needs, so nothing passes from one to the next. `sandbox.lua` removes
+//! Each run of a batch has an `interpreter` of its own, on a thread that no task needs. `sandbox.lua` removes
 //! what could reach beyond it or escape its limits. A script runs on a workspace like any command: only its effects are replicated.
 //!
 //! A script that fails keeps its earlier writes, as in Redis. One that meets a permission or one of its `limits` aborts its unit, even
@@ -8,6 +8,7 @@
 
 mod cache;
 mod convert;
+mod interpreter;
 mod libraries;
 mod limits;
 mod patterns;
@@ -15,25 +16,24 @@ mod patterns;
 use std::cell::RefCell;
 
 use bytes::Bytes;
-use mlua::{
-    Function, HookTriggers, Lua, LuaOptions, MultiValue, StdLib, Table, Value, VmState,
-    chunk::ChunkMode,
-};
+use mlua::{MultiValue, Value};
 
 pub(crate) use self::{
     cache::ScriptCache,
+    interpreter::ScriptInterpreter,
     limits::{FIRST_SCRIPT_BYTES, more_script_bytes},
 };
 use self::{
     cache::digest_of,
     convert::{ValueBudget, argument, to_lua},
-    limits::{InstructionMeter, hook_instructions, reserved_bytes, start_instructions},
+    limits::{InstructionMeter, reserved_bytes},
 };
 use crate::{
     RedisDatabase, RespServer,
     commands::integer,
     frame::{Fallible, OK, RespFrame, coded, error, shown, unshared_bytes},
     meter::{Shortage, UnitAbort},
+    rng::Rng,
     table::{CommandKind, CommandSpec},
     workspace::Workspace,
 };
@@ -108,22 +108,6 @@ fn check_length(source: &[u8]) -> Fallible<()> {
     }
 }
 
-/// Returns an interpreter with the standard libraries that reach nothing outside it.
-fn interpreter(memory_bytes: usize) -> mlua::Result<Lua> {
-    let lua = Lua::new_with(
-        StdLib::TABLE | StdLib::STRING | StdLib::MATH,
-        LuaOptions::new(),
-    )?;
-    lua.set_memory_limit(memory_bytes)?;
-    Ok(lua)
-}
-
-/// Compiles a source. Bytecode is refused, because the interpreter trusts it.
-fn compile(lua: &Lua, source: &[u8]) -> mlua::Result<Function> {
-    let chunk = lua.load(split_header(source).1).set_name("@user_script");
-    chunk.set_mode(ChunkMode::Text).into_function()
-}
-
 /// Returns an error without the calls of the host's functions through which it has passed.
 fn root_cause(error: &mlua::Error) -> &mlua::Error {
     match error {
@@ -183,7 +167,7 @@ impl ScriptCall {
         let bytes = reserved_bytes(keys.loaded.script_bytes);
         keys.reserve(bytes)?;
         keys.database = self.database.clone();
-        let result = self.interpret(keys, &InstructionMeter::new(keys.meter.clone()));
+        let result = self.interpret(keys);
         keys.release(bytes);
         result.map_err(|cause| match root_cause(&cause) {
             mlua::Error::SyntaxError { .. } => failure(&cause),
@@ -194,45 +178,33 @@ impl ScriptCall {
         })
     }
 
-    fn interpret(&self, keys: &mut Workspace, meter: &InstructionMeter) -> mlua::Result<RespFrame> {
+    fn interpret(&self, keys: &mut Workspace) -> mlua::Result<RespFrame> {
         let memory_bytes = keys.loaded.script_bytes;
-        meter.charge(start_instructions(&self.source))?;
-        let lua = interpreter(memory_bytes)?;
-        let script = compile(&lua, &self.source)?;
-        let arguments = &self.words[FIRST_KEY + self.key_count..];
-        for (name, words) in [("KEYS", self.keys()), ("ARGV", arguments)] {
-            let sequence = lua.create_table_with_capacity(words.len(), 0)?;
-            for word in words {
-                // A new string is compared with all that have its hash.
-                meter.charge_hook(1)?;
-                sequence.raw_push(lua.create_string(word)?)?;
-            }
-            lua.globals().raw_set(name, sequence)?;
-        }
-        let (counter, triggers) = (meter.clone(), HookTriggers::new());
-        let instructions = hook_instructions(memory_bytes);
-        // The hook of a thread is slower, and fails while a function has about 8,000 values on its stack.
-        lua.set_global_hook(triggers.every_nth_instruction(instructions), move |_, _| {
-            counter
-                .charge_hook(instructions)
-                .map(|()| VmState::Continue)
-        })?;
-        let (seed, keys) = (keys.rng.next_u64(), RefCell::new(keys));
-        let (is_ok, result): (bool, Value) = lua.scope(|scope| {
+        let mut interpreter = match keys.interpreter.take() {
+            Some(interpreter) => interpreter,
+            None => ScriptInterpreter::new(memory_bytes, keys.meter.clone())?,
+        };
+        let script = interpreter.begin(&self.source)?;
+        interpreter.set_words("KEYS", self.keys())?;
+        interpreter.set_words("ARGV", &self.words[FIRST_KEY + self.key_count..])?;
+        let rng = Rng::new(keys.rng.next_u64());
+        let keys = RefCell::new(keys);
+        let meter = &interpreter.meter;
+        let (is_ok, result) = interpreter.lua.scope(|scope| {
             let command = scope.create_function(|lua, values: MultiValue| {
                 let reply = self.command(&mut keys.borrow_mut(), &values);
                 // An abort must not reach the script as the error of a command.
                 meter.charge_call(0)?;
                 to_lua(lua, reply.unwrap_or_else(|error| error), meter)
             })?;
-            let host: Table = libraries::host_functions(&lua, meter, seed)?;
-            let sandbox = lua.load(include_str!("sandbox.lua")).set_name("=sandbox");
-            sandbox.call((script, command, host))
+            interpreter.call(script, command, rng)
         })?;
-        match is_ok {
-            true => ValueBudget::new(memory_bytes).reply(&result),
-            false => self.thrown(&result),
+        if !is_ok {
+            return self.thrown(&result);
         }
+        let reply = ValueBudget::new(memory_bytes).reply(&result)?;
+        keys.into_inner().interpreter = Some(interpreter).filter(ScriptInterpreter::is_reusable);
+        Ok(reply)
     }
 
     /// Executes `redis.call`. One string may be many of its arguments, so their copies are reserved first.

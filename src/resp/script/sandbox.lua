@@ -1,6 +1,6 @@
--- The globals of a script. This chunk receives the compiled script, the function that executes a command, and the functions of
--- `libraries.rs`. It returns the results of a protected call of the script. Each run compiles it, so it stays short.
-local script, command, host = ...
+-- The globals of a script. This chunk receives the compiled script, the function that executes a command, the functions of
+-- `libraries.rs`, and the libraries that earlier scripts have loaded. It returns the results of a protected call of the script.
+local script, command, host, loaded = ...
 
 local sealed = {}
 local function refuse() error("Attempt to modify a readonly table", 2) end
@@ -20,7 +20,8 @@ globals._G = readonly(globals, readonly({}))
 
 local sandbox = {command = command, describe = host.describe, readonly = readonly, refuse = refuse, sealed = sealed}
 setmetatable(globals, {__index = function(_, name)
-  local functions, define = host.library(name)
+  local library = loaded[name] or {host.library(name)}
+  local functions, define = library[1], library[2]
   if define then
     define(globals, functions, sandbox)
   elseif functions then
@@ -28,6 +29,7 @@ setmetatable(globals, {__index = function(_, name)
   else
     error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2)
   end
+  loaded[name] = library
   return globals[name]
 end})
 

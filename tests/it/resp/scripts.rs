@@ -376,3 +376,25 @@ fn stored_binary_values_of_message_pack_are_read() {
     let (_cluster, mut redis) = start("resp-msgpack-binary", 1, &[]);
     redis.expect("EVAL|return cmsgpack.unpack('\\196\\1\\255')|0", "$\\xff");
 }
+
+#[test]
+fn a_script_leaves_nothing_to_the_next_one_of_its_batch() {
+    let (_cluster, mut redis) = start("resp-shared-interpreter", 1, &[]);
+    let script = "local found = 0 \
+        for _, shared in ipairs({string, math, table, getmetatable(''), KEYS, ARGV}) do \
+            found = found + (shared.mark or 0) shared.mark = 1 \
+        end \
+        local length = ('abc'):len() \
+        string.len = nil getmetatable('').__metatable = 'hidden' \
+        return found * 100 + length + cjson.decode(ARGV[1])";
+    redis.expect("MULTI", "+OK");
+    for command in [
+        format!("EVAL|{script}|0|10"),
+        format!("EVAL|{script}|0|20"),
+        "EVAL|return #ARGV|0".to_owned(),
+        format!("EVAL|{script}|0|30"),
+    ] {
+        redis.expect(&command, "+QUEUED");
+    }
+    assert_eq!(redis.call("EXEC"), "*\t:13\t:23\t:0\t:33\t;");
+}
