@@ -6,13 +6,13 @@ use bytes::Bytes;
 
 use super::{
     UnitReplies,
-    evaluation::{BatchEvaluation, evaluate},
+    evaluation::{BatchEvaluation, changed_keys, evaluate, read_compared},
     queue::UnitJob,
 };
 use crate::{
     RespServer,
     gateway::{Consistency, RequestContext},
-    machine::{Compare, Refusal, Request, Target, Txn, slot_of},
+    machine::{Compare, Refusal, Request, Txn, slot_of},
     memory::Reservation,
     node::{Contender, RequestError},
     types::{RequestId, WriteIdentity},
@@ -115,22 +115,9 @@ impl<'a> BatchWorker<'a> {
             }
             _ => BatchAttempt::Refused(error),
         };
-        let server = self.server;
-        let alone = self.alone.as_ref();
-        let evaluate = |consistency| evaluate(server, units, consistency, context, alone);
-        // The conditions of a commit prove that the keys are current. A result without writes needs a read that does, and a unit that
-        // runs alone is too slow to find that out first.
-        let evaluated = match alone {
-            Some(_) => evaluate(Consistency::Linearizable).await,
-            None => match evaluate(Consistency::Stale(0)).await {
-                Ok(it) if it.only_reads() => {
-                    drop(it);
-                    Box::pin(evaluate(Consistency::Linearizable)).await
-                }
-                evaluated => evaluated,
-            },
-        };
-        let BatchEvaluation { replies, effects } = match evaluated {
+        let BatchEvaluation {
+            replies, effects, ..
+        } = match self.evaluate(units, context).await {
             Ok(it) if it.effects.success.is_empty() => return BatchAttempt::Done(it.replies),
             Ok(evaluation) => evaluation,
             Err(error) => return failed(units.len(), error),
@@ -145,6 +132,29 @@ impl<'a> BatchWorker<'a> {
             }
             Err(error) => failed(replies.frames.len(), error),
         }
+    }
+
+    /// Evaluates units. The conditions of a commit prove that their keys are current; a result without writes needs a read that does.
+    async fn evaluate(
+        &self,
+        units: &[Arc<WorkUnit>],
+        context: &RequestContext,
+    ) -> Result<BatchEvaluation, RequestError> {
+        let alone = self.alone.as_ref();
+        let evaluate = |consistency| evaluate(self.server, units, consistency, context, alone);
+        // A unit that runs alone is too slow to find out first whether it writes.
+        if alone.is_none() {
+            let local = evaluate(Consistency::Stale(0)).await?;
+            if !local.only_reads() {
+                return Ok(local);
+            }
+            // Commands cost less to repeat than the further round trip after a failed confirmation.
+            let has_scripts = units.iter().any(|unit| unit.has_scripts());
+            if has_scripts && Box::pin(local.is_current(self.server, context)).await? {
+                return Ok(local);
+            }
+        }
+        Box::pin(evaluate(Consistency::Linearizable)).await
     }
 
     /// Commits effects once. Returns false if their conditions have failed.
@@ -183,21 +193,12 @@ impl<'a> BatchWorker<'a> {
         groups: &mut Vec<Vec<UnitJob>>,
         context: &RequestContext,
     ) -> Vec<UnitJob> {
-        let keys = Vec::from_iter(conditions.iter().map(|it| it.key.clone()));
-        if contender.lose(&slots_of(&keys)) < LOSSES_MAX || jobs.len() == 1 {
+        let slots = slots_of(conditions.iter().map(|it| &it.key));
+        if contender.lose(&slots) < LOSSES_MAX || jobs.len() == 1 {
             return jobs;
         }
-        let keys = Vec::from_iter(keys.into_iter().map(|key| (key, false)));
-        let found = self
-            .server
-            .gateway
-            .read_keys(&keys, Consistency::Stale(0), context);
-        let kvs = found.await.map(|found| found.kvs).unwrap_or_default();
-        let changed = conditions.iter().zip(kvs).filter(|(condition, kv)| {
-            condition.target != Target::ModRevision(kv.as_ref().map_or(0, |kv| kv.mod_revision))
-        });
-        // They are ascending.
-        let busy = Vec::from_iter(changed.map(|(condition, _)| &condition.key));
+        let found = read_compared(self.server, conditions, Consistency::Stale(0), context).await;
+        let busy = found.map_or_else(|_| Vec::new(), |found| changed_keys(conditions, &found));
         let is_busy = |job: &mut UnitJob| job.keys().any(|it| busy.binary_search(&it).is_ok());
         groups.push(jobs.extract_if(.., is_busy).collect());
         jobs

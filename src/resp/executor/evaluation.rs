@@ -12,7 +12,9 @@ use crate::{
     database::may_be_stored,
     frame::{RespFrame, coded},
     gateway::{Consistency, RequestContext},
-    machine::{Refusal, SEQUENCE_WRITES_MAX, Txn},
+    machine::{
+        ClusterSettings, Compare, KeysAtRevision, Refusal, SEQUENCE_WRITES_MAX, Target, Txn,
+    },
     memory::Reservation,
     meter::{RunLimit, Shortage, UnitAbort, WorkMeter, killed},
     node::RequestError,
@@ -33,6 +35,9 @@ const RUNS_MAX: usize = 100;
 /// The most memory that a unit waits for beyond what it has lacked, in bytes. With less it runs again more often.
 const SPARE_BYTES_MAX: usize = 16 << 20;
 
+/// The most by which the estimate of the log time may have been corrected since a run that is confirmed, in milliseconds.
+const LOG_TIME_ERROR_MS_MAX: u64 = 10;
+
 /// The result of the first units of a batch. It holds only if its conditions do.
 #[derive(Default)]
 pub(super) struct BatchEvaluation {
@@ -40,6 +45,16 @@ pub(super) struct BatchEvaluation {
     pub replies: UnitReplies,
     /// Their steps, and the conditions.
     pub effects: Txn,
+    /// The state beside the keys on which they have run.
+    basis: Option<RunBasis>,
+}
+
+/// The state beside its keys that the result of a run depends on.
+struct RunBasis {
+    settings: Arc<ClusterSettings>,
+    has_deadlines: bool,
+    /// The estimate of the log time minus the wall clock, in milliseconds. TTLs depend on it.
+    log_offset_ms: i64,
 }
 
 impl BatchEvaluation {
@@ -47,6 +62,49 @@ impl BatchEvaluation {
     pub fn only_reads(&self) -> bool {
         !self.replies.frames.is_empty() && self.effects.success.is_empty()
     }
+
+    /// Returns true if a linearizable read finds all that the run has read unchanged.
+    pub async fn is_current(
+        &self,
+        server: &RespServer,
+        context: &RequestContext,
+    ) -> Result<bool, RequestError> {
+        let conditions = &self.effects.compares;
+        let found = read_compared(server, conditions, Consistency::Linearizable, context).await?;
+        let log_offset_ms = offset_ms(server.gateway.log_time_ms(), server.gateway.wall_ms());
+        let has_same_basis = self.basis.as_ref().is_some_and(|basis| {
+            basis.settings == found.settings
+                && basis.has_deadlines == found.has_deadlines
+                && basis.log_offset_ms.abs_diff(log_offset_ms) <= LOG_TIME_ERROR_MS_MAX
+        });
+        Ok(has_same_basis && changed_keys(conditions, &found).is_empty())
+    }
+}
+
+fn offset_ms(log_time_ms: u64, wall_ms: u64) -> i64 {
+    log_time_ms.wrapping_sub(wall_ms).cast_signed()
+}
+
+/// Reads the keys of conditions, without their values.
+pub(super) async fn read_compared(
+    server: &RespServer,
+    conditions: &[Compare],
+    consistency: Consistency,
+    context: &RequestContext,
+) -> Result<KeysAtRevision, RequestError> {
+    let keys = Vec::from_iter(conditions.iter().map(|it| (it.key.clone(), false)));
+    server.gateway.read_keys(&keys, consistency, context).await
+}
+
+/// Returns the keys whose conditions fail on the result of that read, ascending.
+pub(super) fn changed_keys<'a>(
+    conditions: &'a [Compare],
+    found: &KeysAtRevision,
+) -> Vec<&'a Bytes> {
+    let changed = conditions.iter().zip(&found.kvs).filter(|(condition, kv)| {
+        condition.target != Target::ModRevision(kv.as_ref().map_or(0, |kv| kv.mod_revision))
+    });
+    changed.map(|(condition, _)| &condition.key).collect()
 }
 
 /// The end of a run.
@@ -265,7 +323,7 @@ impl<'a> UnitEvaluator<'a> {
         match &self.limit {
             RunLimit::Until(_, Some(switch)) if !switch.throw() => BatchEvaluation {
                 replies: refusal_of(&self.units[0], killed()).into(),
-                effects: Txn::default(),
+                ..BatchEvaluation::default()
             },
             _ => evaluation,
         }
@@ -321,10 +379,16 @@ fn run_units(mut workspace: Workspace, units: &[Arc<WorkUnit>]) -> RunEnd {
     if let Some(shortage) = shortage {
         return RunEnd::Short(shortage);
     }
+    let basis = Some(RunBasis {
+        settings: workspace.loaded.settings.clone(),
+        has_deadlines: workspace.loaded.has_deadlines,
+        log_offset_ms: offset_ms(workspace.loaded.log_time_ms, workspace.loaded.wall_ms),
+    });
     let (effects, memory) = workspace.into_effects();
     let memory = (!memory.is_empty()).then(|| Arc::new(memory));
     RunEnd::Done(BatchEvaluation {
         replies: UnitReplies { frames, memory },
         effects,
+        basis,
     })
 }

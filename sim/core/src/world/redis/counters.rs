@@ -27,6 +27,9 @@ const ACCOUNTS: [&str; 2] = ["%credit", "%debit"];
 const INCREMENT: &str = "redis.call('set', ARGV[1], (redis.call('get', ARGV[1]) or 0) + 1) \
     return tonumber(redis.call('get', ARGV[1]))";
 
+/// A script that may write, and only reads.
+const READ: &str = "return redis.call('get', KEYS[1])";
+
 /// The commands of one connection on a counter.
 struct CounterUse {
     key: String,
@@ -34,6 +37,10 @@ struct CounterUse {
     floor: i64,
     /// The last entry that any node had applied before the first command.
     fresh: Index,
+}
+
+fn is_increment(command: &str) -> bool {
+    !command.starts_with("GET|") && !command.contains(READ)
 }
 
 fn number_in(kv: Option<&KeyValue>) -> i64 {
@@ -67,7 +74,7 @@ impl StringClient {
 
     /// Checks the reply to an increment or a read, and raises the floor of the next command.
     fn judge(&self, used: &mut CounterUse, command: &str, reply: &RedisReply) -> OracleResult {
-        let raises = !command.starts_with("GET|");
+        let raises = is_increment(command);
         let Some(value) = reply.number() else {
             let has_no_effect = raises && is_refusal(reply);
             self.world.redis.lock().counter(&used.key).possible -= i64::from(has_no_effect);
@@ -90,11 +97,12 @@ impl StringClient {
             format!("INCR|{key}"),
             format!("GET|{key}"),
             format!("EVAL|{INCREMENT}|0|{key}"),
+            format!("EVAL|{READ}|1|{key}"),
         ];
         let count = log_uniform(&mut self.rng, 1, 8);
-        let commands = (0..count).map(|_| kinds[*self.rng.pick(&[0, 0, 0, 1, 1, 2])].clone());
+        let commands = (0..count).map(|_| kinds[*self.rng.pick(&[0, 0, 0, 1, 1, 2, 3])].clone());
         let commands = Vec::from_iter(commands);
-        let mut used = self.begin(&key, commands.iter().filter(|it| **it != kinds[1]).count());
+        let mut used = self.begin(&key, commands.iter().filter(|it| is_increment(it)).count());
         let replies = self.send(commands.clone()).await;
         (commands.iter().zip(&replies))
             .try_for_each(|(command, reply)| self.judge(&mut used, command, reply))
