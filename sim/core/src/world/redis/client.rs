@@ -220,7 +220,7 @@ impl StringClient {
             command: command.replace('|', " "),
             key: bytes(key),
             value: value.map(bytes),
-            is_written: !command.starts_with("GET|"),
+            is_written: super::counters::is_write(command),
             fresh,
         };
         self.world.check(|oracles| oracles.redis_value(value));

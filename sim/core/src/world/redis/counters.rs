@@ -39,7 +39,8 @@ struct CounterUse {
     fresh: Index,
 }
 
-fn is_increment(command: &str) -> bool {
+/// Returns true if a command on one value changes it.
+pub(super) fn is_write(command: &str) -> bool {
     !command.starts_with("GET|") && !command.contains(READ)
 }
 
@@ -74,7 +75,7 @@ impl StringClient {
 
     /// Checks the reply to an increment or a read, and raises the floor of the next command.
     fn judge(&self, used: &mut CounterUse, command: &str, reply: &RedisReply) -> OracleResult {
-        let raises = is_increment(command);
+        let raises = is_write(command);
         let Some(value) = reply.number() else {
             let has_no_effect = raises && is_refusal(reply);
             self.world.redis.lock().counter(&used.key).possible -= i64::from(has_no_effect);
@@ -100,9 +101,9 @@ impl StringClient {
             format!("EVAL|{READ}|1|{key}"),
         ];
         let count = log_uniform(&mut self.rng, 1, 8);
-        let commands = (0..count).map(|_| kinds[*self.rng.pick(&[0, 0, 0, 1, 1, 2, 3])].clone());
+        let commands = (0..count).map(|_| kinds[*self.rng.pick(&[0, 0, 0, 1, 3, 2])].clone());
         let commands = Vec::from_iter(commands);
-        let mut used = self.begin(&key, commands.iter().filter(|it| is_increment(it)).count());
+        let mut used = self.begin(&key, commands.iter().filter(|it| is_write(it)).count());
         let replies = self.send(commands.clone()).await;
         (commands.iter().zip(&replies))
             .try_for_each(|(command, reply)| self.judge(&mut used, command, reply))
