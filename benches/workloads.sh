@@ -5,13 +5,17 @@
 #
 #   benches/workloads.sh                          builds what it needs, then takes several hours
 #   benches/workloads.sh --only kubernetes --scale 1 --seconds 15    the short form
+#   benches/workloads.sh --only mix --scale 1 --seconds 5 --counts   as root, with Debian's bpftrace and libc6-dbg
 #   benches/workloads.sh --only watch --scale 1
 #   ETCD=/opt/etcd/etcd BIN=target/dist benches/workloads.sh    without building
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 if [ -z "${BIN:-}" ]; then
-    cargo build --profile dist -p sisyphus -p sisyphus-bench-api --bin sisyphus --bin sisyphus-bench-api
-    BIN=target/dist
+    profile=dist
+    # Link-time optimisation inlines the functions that are counted.
+    [[ " $* " != *" --counts "* ]] || profile=release
+    cargo build --profile "$profile" -p sisyphus -p sisyphus-bench-api --bin sisyphus --bin sisyphus-bench-api
+    BIN=target/$profile
 fi
 exec "$BIN/sisyphus-bench-api" --sisyphus "$BIN/sisyphus" --etcd "${ETCD:-etcd}" "$@"

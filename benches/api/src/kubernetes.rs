@@ -20,10 +20,13 @@ use sisyphus_proto::generated::etcdserverpb::{
 use tokio::time::sleep_until;
 
 use crate::{
-    Figure, Result, Size, figure, leases,
+    Figure, Result, Size,
+    counts::CountedEvent,
+    figure, leases,
     lists::by_pages,
     load::{each, expect, p99_ms, scatter},
     store::{Store, prefix, value},
+    usage::LoadMeter,
     watches::{Stream, watch_of},
 };
 
@@ -85,11 +88,14 @@ fn key(object: usize) -> String {
 /// Measures the mix. Latencies count from the time at which a request was due.
 pub async fn mix(store: &Store, size: Size) -> Result<Vec<Figure>> {
     let mix = Mix::prepare(store, size).await?;
-    let mut figures = mix.run(UPDATES_PER_S, size.load).await?;
+    let mut figures = mix.run(UPDATES_PER_S, size.load, None).await?;
     figures.extend([
         figure("p99 of updates", "ms", p99_ms(mix.updates.take())),
         figure("p99 until the event", "ms", p99_ms(mix.events.take())),
     ]);
+    for event in size.counted {
+        figures.extend(mix.run(UPDATES_PER_S, size.load, Some(event)).await?);
+    }
     Ok(figures)
 }
 
@@ -98,7 +104,7 @@ pub async fn capacity(store: &Store, size: Size) -> Result<Vec<Figure>> {
     let mix = Mix::prepare(store, size).await?;
     let keeps_up = async |rate: f64| -> Result<bool> {
         mix.compact_all().await?;
-        mix.run(rate, size.load / 3).await?;
+        mix.run(rate, size.load / 3, None).await?;
         // The events of the last updates may be missing, if those are late.
         let p99 = p99_ms(mix.events.take()).max(p99_ms(mix.updates.take()));
         Ok(p99 < CAPACITY_P99_MS)
@@ -136,7 +142,12 @@ impl<'a> Mix<'a> {
     }
 
     /// Runs the mix at a rate of updates per second, and records its latencies. Returns the figures of the servers' resources.
-    async fn run(&self, rate: f64, time: Duration) -> Result<Vec<Figure>> {
+    async fn run(
+        &self,
+        rate: f64,
+        time: Duration,
+        counted: Option<&'static CountedEvent>,
+    ) -> Result<Vec<Figure>> {
         self.store.settle().await?;
         let mut streams = Vec::new();
         for number in 0..API_SERVERS * RESOURCES {
@@ -146,7 +157,7 @@ impl<'a> Mix<'a> {
             };
             streams.push(Stream::open(self.store, number, vec![watch]).await?);
         }
-        let before = self.store.totals();
+        let meter = LoadMeter::start(self.store.pids(), counted)?;
         let schedule = UpdateSchedule {
             began: Instant::now(),
             interval: Duration::from_secs_f64(1.0 / rate),
@@ -157,8 +168,7 @@ impl<'a> Mix<'a> {
             failed = try_join_all(streams.into_iter().map(|it| self.watch(it))) => drop(failed?),
             failed = self.list(schedule.began) => failed?,
         }
-        let seconds = schedule.began.elapsed().as_secs_f64();
-        Ok((self.store.totals() - before).figures(schedule.count, seconds))
+        meter.finish(schedule.count)
     }
 
     /// Discards the history, so that a trial does not pay for the earlier ones.

@@ -8,6 +8,7 @@
 )]
 
 mod cluster;
+mod counts;
 mod floor;
 mod kubernetes;
 mod leases;
@@ -30,6 +31,7 @@ use tokio::{
 
 use self::{
     cluster::{Cluster, Program},
+    counts::CountedEvent,
     probes::Probes,
     store::Store,
     table::RoundFigures,
@@ -64,6 +66,10 @@ struct Options {
     /// Measures the CPU time by which a node delays liveness probes; needs SISYPHUS_THREADS=1
     #[arg(long)]
     probes: bool,
+    /// Counts the system calls, task polls, allocations and copies of the mix and its floor, and leaves etcd out; needs root,
+    /// bpftrace, the symbols of the C library, and programs without link-time optimisation
+    #[arg(long)]
+    counts: bool,
     /// Directory in which the data directories are created
     #[arg(long, default_value = "target")]
     dir: PathBuf,
@@ -76,6 +82,8 @@ struct Size {
     scale: usize,
     /// The duration of a load.
     load: Duration,
+    /// The events that further loads of the mix count, one each.
+    counted: &'static [CountedEvent],
 }
 
 /// One figure of a workload. Less is better for those whose unit is not a rate.
@@ -108,6 +116,7 @@ const WORKLOADS: &[(&str, Workload)] = workloads! {
     "put 4 KiB, 64 clients" => writes::puts[64, 4 << 10, 50_000],
     "put 60 KiB, 16 clients" => writes::puts[16, 60 << 10, 1_000],
     "put 1 MiB, 16 clients" => writes::puts[16, 1 << 20, 100],
+    "put into a large store" => writes::into_large_store[],
     "put while compacting" => writes::while_compacting[],
     "short lists" => lists::short[],
     "count and first page" => lists::count[],
@@ -150,20 +159,32 @@ async fn compare(options: Options) -> Result<()> {
         signal(SignalKind::terminate())?,
     ];
     let mut programs = vec![Program::Sisyphus(options.sisyphus.clone())];
-    programs.extend(options.etcd.clone().map(Program::Etcd));
+    programs.extend(
+        options
+            .etcd
+            .clone()
+            .filter(|_| !options.counts)
+            .map(Program::Etcd),
+    );
     for program in &programs {
         println!("{}", program.version()?);
     }
     table::print_heading();
     let is_chosen = |name: &str| options.only.iter().any(|text| name.contains(text));
     let (load, mut failures) = (Duration::from_secs(options.seconds), 0);
+    let counted = if options.counts { counts::EVENTS } else { &[] };
     for (name, workload) in WORKLOADS.iter().filter(|(name, _)| is_chosen(name)) {
         for &scale in &options.scale {
+            let size = Size {
+                scale,
+                load,
+                counted,
+            };
             let mut stores = [RoundFigures::default(), RoundFigures::default()];
             let mut floors = RoundFigures::default();
             for _ in 0..options.rounds {
                 for (program, rounds) in programs.iter().zip(&mut stores) {
-                    let running = run(program, &options, *workload, Size { scale, load });
+                    let running = run(program, &options, *workload, size);
                     match unless_signalled(running, &mut signals).await {
                         None => std::process::exit(130),
                         Some(Ok(figures)) => rounds.add(figures),
@@ -174,7 +195,7 @@ async fn compare(options: Options) -> Result<()> {
                     }
                 }
                 if *name == WITH_FLOOR {
-                    floors.add(floor::measure(&options.dir, load)?);
+                    floors.add(floor::measure(&options.dir, size)?);
                 }
             }
             table::print_rows(name, scale, &stores, &floors);

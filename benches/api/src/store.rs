@@ -11,12 +11,7 @@ use sisyphus_proto::generated::etcdserverpb::{
 };
 use tonic::transport::{Channel, Endpoint};
 
-use crate::{
-    Result,
-    cluster::Cluster,
-    load,
-    usage::{ProcessTotals, cpu_s},
-};
+use crate::{Result, cluster::Cluster, load, usage::cpu_s};
 
 /// The number of connections to each endpoint. An HTTP/2 connection has a limited number of streams.
 const CONNECTIONS: usize = 8;
@@ -94,12 +89,12 @@ impl Store {
         KvClient::new(self.channel(number)).max_decoding_message_size(RESPONSE_BYTES_MAX)
     }
 
-    /// Returns the resources that the processes have used so far.
-    pub fn totals(&self) -> ProcessTotals {
-        ProcessTotals::of(&self.pids)
+    /// The ids of the processes.
+    pub fn pids(&self) -> &[u32] {
+        &self.pids
     }
 
-    /// Returns their CPU time alone, in seconds.
+    /// Returns their CPU time, in seconds.
     pub fn cpu_s(&self) -> f64 {
         cpu_s(&self.pids)
     }

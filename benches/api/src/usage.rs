@@ -1,11 +1,12 @@
 //! The resources that processes have used, as Linux counts them.
 
-use std::{
-    fs,
-    ops::{Range, Sub},
-};
+use std::{fs, ops::Range, time::Instant};
 
-use crate::{Figure, figure};
+use crate::{
+    Figure, Result,
+    counts::{CountedEvent, EventCounter},
+    figure,
+};
 
 /// Clock ticks of CPU time per second, on all common systems.
 const TICKS_PER_S: f64 = 100.0;
@@ -16,9 +17,9 @@ const CPU_TICKS: Range<usize> = 11..13;
 
 /// The totals of some processes since their start.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct ProcessTotals {
+struct ProcessTotals {
     /// The CPU time in seconds.
-    pub cpu_s: f64,
+    cpu_s: f64,
     /// The context switches of the threads that still exist.
     switches: f64,
     /// The page faults that needed no disk. Most of them map fresh memory.
@@ -27,33 +28,53 @@ pub struct ProcessTotals {
 
 impl ProcessTotals {
     /// Reads the totals of these processes.
-    pub fn of(pids: &[u32]) -> ProcessTotals {
+    fn of(pids: &[u32]) -> ProcessTotals {
         ProcessTotals {
             cpu_s: cpu_s(pids),
             switches: pids.iter().copied().map(switches).sum(),
             faults: sum_of_stat(pids, MINOR_FAULTS),
         }
     }
-
-    /// Returns the figures of a load with so many updates in so many seconds.
-    pub fn figures(self, updates: usize, seconds: f64) -> Vec<Figure> {
-        vec![
-            figure("CPU", "% of a core", 100.0 * self.cpu_s / seconds),
-            figure("switches", "per update", self.switches / updates as f64),
-            figure("page faults", "per update", self.faults / updates as f64),
-        ]
-    }
 }
 
-impl Sub for ProcessTotals {
-    type Output = ProcessTotals;
+/// The measurement of a load on some processes.
+pub struct LoadMeter<'a> {
+    pids: &'a [u32],
+    counter: Option<EventCounter>,
+    before: ProcessTotals,
+    began: Instant,
+}
 
-    fn sub(self, earlier: ProcessTotals) -> ProcessTotals {
-        ProcessTotals {
-            cpu_s: self.cpu_s - earlier.cpu_s,
-            switches: self.switches - earlier.switches,
-            faults: self.faults - earlier.faults,
+impl<'a> LoadMeter<'a> {
+    /// Begins to measure the resources, or to count an event instead.
+    pub fn start(pids: &'a [u32], counted: Option<&'static CountedEvent>) -> Result<Self> {
+        Ok(LoadMeter {
+            pids,
+            counter: counted
+                .map(|event| EventCounter::start(event, pids))
+                .transpose()?,
+            before: ProcessTotals::of(pids),
+            began: Instant::now(),
+        })
+    }
+
+    /// Returns the figures of a load with so many updates.
+    pub fn finish(self, updates: usize) -> Result<Vec<Figure>> {
+        if let Some(counter) = self.counter {
+            return Ok(vec![counter.finish(updates)?]);
         }
+        let seconds = self.began.elapsed().as_secs_f64();
+        let after = ProcessTotals::of(self.pids);
+        let per_update = |name, count| figure(name, "per update", count / updates as f64);
+        Ok(vec![
+            figure(
+                "CPU",
+                "% of a core",
+                100.0 * (after.cpu_s - self.before.cpu_s) / seconds,
+            ),
+            per_update("switches", after.switches - self.before.switches),
+            per_update("page faults", after.faults - self.before.faults),
+        ])
     }
 }
 

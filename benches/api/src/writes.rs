@@ -1,12 +1,18 @@
 //! Writes.
 
-use sisyphus_proto::generated::etcdserverpb::CompactionRequest;
+use sisyphus_proto::generated::etcdserverpb::{
+    CompactionRequest, PutRequest, RequestOp, TxnRequest, request_op::Request,
+};
 
 use crate::{
     Figure, Result, Size,
-    load::{closed_loop, scatter},
+    load::{background_work, closed_loop, each, scatter},
     store::{Store, value},
 };
+
+fn written_key(number: usize) -> String {
+    format!("written/{number:08}")
+}
 
 /// Clients write values of one size to random keys.
 pub async fn puts(
@@ -17,13 +23,37 @@ pub async fn puts(
     keys: usize,
 ) -> Result<Vec<Figure>> {
     let put = async |client, number| {
-        let key = format!(
-            "written/{:08}",
-            scatter(number) as usize % (keys * size.scale)
-        );
+        let key = written_key(scatter(number) as usize % (keys * size.scale));
         store.put(client, key, value(number, bytes)).await.map(drop)
     };
     Ok(closed_loop(store, clients, size.load, put).await?.into())
+}
+
+/// 64 clients overwrite random ones of a million keys of 100 bytes.
+pub async fn into_large_store(store: &Store, size: Size) -> Result<Vec<Figure>> {
+    const KEYS: usize = 1_000_000;
+    const KEYS_PER_TXN: usize = 100;
+    let put = |number| RequestOp {
+        request: Some(Request::RequestPut(PutRequest {
+            key: written_key(number).into(),
+            value: value(number, 100),
+            ..PutRequest::default()
+        })),
+    };
+    let create = async |number: usize| {
+        let txn = TxnRequest {
+            success: (number * KEYS_PER_TXN..)
+                .take(KEYS_PER_TXN)
+                .map(put)
+                .collect(),
+            ..TxnRequest::default()
+        };
+        store.kv(number).txn(txn).await?;
+        Ok(())
+    };
+    each(KEYS * size.scale / KEYS_PER_TXN, create).await?;
+    background_work(store).await?;
+    puts(store, size, 64, 100, KEYS).await
 }
 
 /// One client writes while all nodes remove three of four versions of 25,000 keys of 3 kB.

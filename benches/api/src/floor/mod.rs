@@ -9,6 +9,7 @@ mod node;
 
 use std::{
     io,
+    iter::once,
     net::{TcpListener, TcpStream},
     os::fd::OwnedFd,
     path::Path,
@@ -18,7 +19,7 @@ use std::{
 
 use self::link::{FloorLink, FloorMessage, receive};
 pub use self::node::serve;
-use crate::{Figure, Result, cluster::NODES, kubernetes::UPDATES_PER_S, usage::ProcessTotals};
+use crate::{Figure, Result, Size, cluster::NODES, kubernetes::UPDATES_PER_S, usage::LoadMeter};
 
 /// The first argument with which this program is a node of the floor.
 pub const NODE_ARGUMENT: &str = "--floor-node";
@@ -43,17 +44,19 @@ impl Drop for FloorNodes {
 }
 
 /// Runs the floor for some time, with its logs in `dir`. Returns the figures of its resources.
-pub fn measure(dir: &Path, time: Duration) -> Result<Vec<Figure>> {
+pub fn measure(dir: &Path, size: Size) -> Result<Vec<Figure>> {
     let (nodes, mut links) = start(dir)?;
     // The first update shows that all logs are ready.
     update(&mut links, 1)?;
     let pids = Vec::from_iter(nodes.0.iter().map(Child::id));
-    let before = ProcessTotals::of(&pids);
-    let began = Instant::now();
-    let count = (UPDATES_PER_S * time.as_secs_f64()) as usize;
-    update(&mut links, count)?;
-    let seconds = began.elapsed().as_secs_f64();
-    Ok((ProcessTotals::of(&pids) - before).figures(count, seconds))
+    let count = (UPDATES_PER_S * size.load.as_secs_f64()) as usize;
+    let mut figures = Vec::new();
+    for counted in once(None).chain(size.counted.iter().map(Some)) {
+        let meter = LoadMeter::start(&pids, counted)?;
+        update(&mut links, count)?;
+        figures.extend(meter.finish(count)?);
+    }
+    Ok(figures)
 }
 
 /// Starts the nodes, the leader first. Returns them with the client's link to each.
