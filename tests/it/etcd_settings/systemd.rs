@@ -47,7 +47,12 @@ fn the_socket_may_be_an_abstract_one() {
     let name = format!("sisyphus-{}", a.client);
     let socket = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
     socket.set_read_timeout(Some(PATIENCE)).unwrap();
-    let _process = site.start(&format!("NOTIFY_SOCKET=@{name} etcd {}", a.flags("http")));
+    let process = site.start(&format!("NOTIFY_SOCKET=@{name} etcd {}", a.flags("http")));
+    // The portable variant of the environment has no such sockets.
+    if sisyphus_env::platform::abstract_socket(name.as_bytes()).is_err() {
+        process.logged("cannot notify systemd");
+        return;
+    }
     let mut message = [0; 256];
     let length = socket.recv(&mut message).unwrap();
     assert_eq!(&message[..length], b"READY=1\n");
