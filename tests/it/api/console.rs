@@ -77,9 +77,10 @@ async fn the_console_shows_nodes_and_keys() {
         return;
     };
     page.wait_for("3 of 3 voters").await;
-    page.wait_for("leader").await;
-    assert_eq!(count(&mut page, ".nodes .role.leader").await, 1);
-    assert_eq!(count(&mut page, ".nodes .role.good").await, 2);
+    for (role, nodes) in [("leader", 1), ("good", 2)] {
+        let shown = format!("document.querySelectorAll('.nodes .role.{role}').length == {nodes}");
+        page.wait_until(&shown).await;
+    }
 
     page.click("Keys").await;
     page.wait_for("config/app").await;
