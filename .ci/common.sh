@@ -140,7 +140,8 @@ await() {
 }
 
 # Three nodes of `sisyphus dev`, on other ports than those of a cluster that the user may be running.
-PORT_OFFSET=${PORT_OFFSET:-1700}
+# All are below 32768, from where on Linux gives ports to outgoing connections.
+PORT_OFFSET=${PORT_OFFSET:-300}
 NODES=("127.0.0.1:$((2379 + PORT_OFFSET))" "127.0.0.1:$((22379 + PORT_OFFSET))" "127.0.0.1:$((32379 + PORT_OFFSET))")
 
 # start_nodes PROGRAM DIRECTORY: starts NODES as a job of this shell, and waits until they serve.
