@@ -30,6 +30,8 @@ pub(crate) struct Forwards {
     /// Requests for the leader of a term up to this one may have been received by an earlier process, or
     /// forgotten.
     ignorant_up_to: Term,
+    /// The first term that this process has led. On an older copy of its directory, it does not know which ones its node led before.
+    first_led: Option<Term>,
     route: (Term, Option<NodeId>),
 }
 
@@ -48,6 +50,7 @@ impl Forwards {
             parked: VecDeque::new(),
             taken: BTreeMap::new(),
             ignorant_up_to: term,
+            first_led: None,
             route: (0, None),
         }
     }
@@ -78,7 +81,13 @@ impl Forwards {
 
     /// The last term in which this process may not know all requests that its node received.
     pub(crate) fn ignorant_up_to(&self) -> Term {
-        self.ignorant_up_to
+        let before_leading = self.first_led.map_or(Term::MAX, |term| term - 1);
+        self.ignorant_up_to.max(before_leading)
+    }
+
+    /// Records that this process leads a term.
+    pub(crate) fn leads(&mut self, term: Term) {
+        self.first_led.get_or_insert(term);
     }
 
     /// Returns true if this request is received for the first time, and remembers it.

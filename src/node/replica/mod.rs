@@ -426,6 +426,9 @@ impl Replica {
         self.step_down.notify(group);
         // During a transfer of leadership no node accepts commands. They wait for the next leader.
         let (raft, term) = (&group.raft, group.raft.term());
+        if group.is_leader() {
+            self.forwards.leads(term);
+        }
         let leader = raft.leader().filter(|_| !raft.is_transferring_leadership());
         if !self.forwards.route_changed((term, leader)) {
             return;
