@@ -29,9 +29,9 @@ const LOCK: &str = "LOCK";
 
 /// The files below one directory, which is locked for this process as long as the value exists.
 ///
-/// Writes, and reads that the page cache answers, run on the calling thread: a switch to another thread
-/// would cost more than they do. Operations that may wait for the device (other reads, syncs with their writes, and everything
-/// that changes or reads directories) run on a blocking thread. On a fast drive that switch costs as much as a
+/// Reads that the page cache answers run on the calling thread: a switch to another thread would cost more than they do.
+/// So do writes, except on the threads that serve a server's requests. Other reads, syncs with their writes, and everything
+/// that changes or reads directories run on a blocking thread. On a fast drive that switch costs as much as a
 /// third of the sync itself. [`File::write_synced_now`] avoids it as long as syncs are fast and the runtime
 /// has other threads for other tasks.
 #[derive(Debug)]

@@ -18,14 +18,16 @@ use std::{
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use rustix::{buffer::spare_capacity, io::Errno};
 use tokio::{
     runtime::{Handle, RuntimeFlavor},
     sync::Semaphore,
 };
 
-use super::{DiskError, DiskResult, File, on_drop::OnDrop, os_bad_sectors, platform};
+use super::{
+    DiskError, DiskResult, File, on_drop::OnDrop, os_bad_sectors, platform, threads::is_serving,
+};
 
 /// The largest read that allocates its buffer without asking for the file's length first.
 const READ_UNCHECKED_BYTES_MAX: usize = 1 << 20;
@@ -45,9 +47,6 @@ const FAST_SYNC_US_MAX: u64 = 500;
 /// The largest write at an offset, in bytes. Linux caches a larger one in folios of its size, and ext4 then visits
 /// every block of a folio for each small write and sync within it.
 const WRITE_BYTES_MAX: usize = 16 << 10;
-
-/// The bytes after which a write at an offset lets other tasks run. Megabytes of fresh pages can take tens of milliseconds.
-const TURN_BYTES: usize = 256 << 10;
 
 /// An open file, with its path for errors.
 #[derive(Debug)]
@@ -79,25 +78,54 @@ impl OsFile {
         result.map_err(|error| DiskError::new(op, &self.path, &error))
     }
 
-    /// Appends. The file system is asked for the length each time: a stored one would be wrong for a file
-    /// that is open twice, and after a write that failed half-way.
-    fn write_at_end(&self, bytes: &[u8]) -> io::Result<u64> {
-        let offset = self.length()?;
-        self.file.file.write_all_at(bytes, offset)?;
-        Ok(offset)
+    /// Writes on the calling thread, unless that serves requests: a write can wait for the device, or for a frozen file system.
+    async fn write_with<T: Send + 'static>(
+        &self,
+        op: &'static str,
+        bytes: &[u8],
+        write: impl FnOnce(&TimedFile, &[u8]) -> io::Result<T> + Send + 'static,
+    ) -> DiskResult<T> {
+        if !is_serving() {
+            return self.named(op, write(&self.file, bytes));
+        }
+        self.lend(op, &mut bytes.to_vec(), |file, bytes| write(file, &bytes))
+            .await
     }
 
-    fn length(&self) -> io::Result<u64> {
-        Ok(self.file.file.metadata()?.len())
+    /// Lends bytes to a write on a blocking thread. A cancelled call takes them back, and so writes nothing afterwards: its file may
+    /// be opened again.
+    async fn lend<T: Send + 'static>(
+        &self,
+        op: &'static str,
+        bytes: &mut Vec<u8>,
+        write: impl FnOnce(&TimedFile, MutexGuard<'_, Vec<u8>>) -> io::Result<T> + Send + 'static,
+    ) -> DiskResult<T> {
+        let file = self.file.clone();
+        let lent = Arc::new(Mutex::new(mem::take(bytes)));
+        let source = lent.clone();
+        let _take_back = OnDrop(|| *bytes = mem::take(&mut lent.lock()));
+        blocking(op, &self.path, move || write(&file, source.lock())).await
     }
 }
 
 impl TimedFile {
+    /// Appends. The file system is asked for the length each time: a stored one would be wrong for a file
+    /// that is open twice, and after a write that failed half-way.
+    fn write_at_end(&self, bytes: &[u8]) -> io::Result<u64> {
+        let offset = self.length()?;
+        self.file.write_all_at(bytes, offset)?;
+        Ok(offset)
+    }
+
+    fn length(&self) -> io::Result<u64> {
+        Ok(self.file.metadata()?.len())
+    }
+
     /// Reads up to the end of the file, into memory that is not cleared first.
     fn read(&self, offset: u64, length: usize) -> io::Result<Bytes> {
         let mut length = length;
         if length > READ_UNCHECKED_BYTES_MAX {
-            let rest = self.file.metadata()?.len().saturating_sub(offset);
+            let rest = self.length()?.saturating_sub(offset);
             length = length.min(rest as usize);
         }
         let mut bytes = Vec::with_capacity(length);
@@ -165,32 +193,22 @@ impl File for OsFile {
     }
 
     async fn append(&self, bytes: &[u8]) -> DiskResult<u64> {
-        self.named("append", self.write_at_end(bytes))
+        self.write_with("append", bytes, TimedFile::write_at_end)
+            .await
     }
 
     async fn write_at(&self, offset: u64, bytes: &[u8]) -> DiskResult<()> {
-        let offsets = (offset..=u64::MAX).step_by(TURN_BYTES);
-        for (part, at) in bytes.chunks(TURN_BYTES).zip(offsets) {
-            if at > offset {
-                tokio::task::yield_now().await;
-            }
-            self.named("write", self.file.write(at, part))?;
-        }
-        Ok(())
+        self.write_with("write", bytes, move |file, bytes| file.write(offset, bytes))
+            .await
     }
 
     async fn write_synced(&self, offset: u64, bytes: &mut Vec<u8>) -> DiskResult<()> {
-        let file = self.file.clone();
-        let lent = Arc::new(Mutex::new(mem::take(bytes)));
-        let source = lent.clone();
-        // A cancelled call writes nothing after this, because its file may be opened again.
-        let _take_back = OnDrop(|| *bytes = mem::take(&mut lent.lock()));
-        let write = move || {
-            file.write(offset, &source.lock())?;
+        let synced = self.lend("write", bytes, move |file, bytes| {
+            file.write(offset, &bytes)?;
+            drop(bytes);
             Ok(file.sync())
-        };
-        let synced = blocking("write", &self.path, write).await?;
-        self.named("sync", synced)
+        });
+        self.named("sync", synced.await?)
     }
 
     fn write_now(&self, offset: u64, bytes: &[u8]) -> Option<DiskResult<()>> {
@@ -216,7 +234,7 @@ impl File for OsFile {
     }
 
     async fn length(&self) -> DiskResult<u64> {
-        self.named("length", self.length())
+        self.named("length", self.file.length())
     }
 }
 

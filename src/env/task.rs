@@ -116,8 +116,7 @@ impl<T> Future for JoinHandle<T> {
 
 /// Runs a future to completion on this thread, for tests that are not async.
 pub fn block_on<F: Future>(future: F) -> F::Output {
-    let mut builder = tokio::runtime::Builder::new_current_thread();
-    let runtime = builder.enable_all().build().expect("a runtime");
+    let runtime = super::single_runtime().expect("a runtime");
     runtime.block_on(future)
 }
 

@@ -15,7 +15,7 @@ use tokio::runtime::{Builder, Runtime};
 // The name by which the files of this crate import another layer.
 use sisyphus_env as env;
 
-use crate::env::{serving_runtime, start_background_threads};
+use crate::env::{serving_runtime, single_runtime, start_background_threads};
 
 /// The most threads for flushes and compactions.
 const BACKGROUND_THREADS_MAX: usize = 4;
@@ -55,7 +55,7 @@ fn thread_count() -> io::Result<usize> {
 /// Creates the async runtime of a client.
 pub fn runtime() -> io::Result<Runtime> {
     match thread_count()? {
-        1 => Builder::new_current_thread().enable_all().build(),
+        1 => single_runtime(),
         threads => Builder::new_multi_thread()
             .worker_threads(threads)
             .enable_all()

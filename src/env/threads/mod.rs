@@ -20,19 +20,19 @@ mod balance;
 mod tests;
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     future::{pending, poll_fn},
     io,
     panic::resume_unwind,
     pin::Pin,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed},
+        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
     },
     task::{Context, Poll},
 };
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use tokio::{
     runtime::{Builder, Handle, Runtime},
     task::JoinSet,
@@ -44,6 +44,7 @@ use super::on_drop::OnDrop;
 type BoxedFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 thread_local! {
+    static IS_SERVING: Cell<bool> = const { Cell::new(false) };
     /// The balancer of this thread; `None` unless it is one of several that serve requests.
     static BALANCER: RefCell<Option<Balancer>> = const { RefCell::new(None) };
     /// The group of the task that is being polled.
@@ -55,8 +56,9 @@ struct ServingThreads {
     /// A thread starts with its first group, and never ends. `None` if that has failed.
     runtimes: Vec<OnceLock<Option<Handle>>>,
     loads: Vec<ThreadLoad>,
-    /// True once the first runtime shuts down. Its timers would then panic in the tasks of other threads.
-    is_closed: AtomicBool,
+    /// True once the first runtime shuts down, whose timers would then panic in the tasks of other threads. Each thread holds
+    /// its own lock during a poll.
+    is_closed: Vec<RwLock<bool>>,
 }
 
 /// Tasks that move together.
@@ -71,15 +73,16 @@ struct MovableGroup {
 /// Creates a runtime for the calling thread, whose [`movable`] futures may spread over so many threads in all.
 pub fn serving_runtime(count: usize) -> io::Result<Runtime> {
     let runtime = single_runtime()?;
+    IS_SERVING.set(true);
     if count > 1 {
         let threads = Arc::new(ServingThreads {
             runtimes: vec![OnceLock::new(); count],
             loads: (0..count).map(|_| ThreadLoad::default()).collect(),
-            is_closed: AtomicBool::new(false),
+            is_closed: (0..count).map(|_| RwLock::new(false)).collect(),
         });
         threads.runtimes[0].get_or_init(|| Some(runtime.handle().clone()));
         BALANCER.set(Some(Balancer::new(threads.clone(), 0)));
-        let closing = OnDrop(move || threads.is_closed.store(true, Relaxed));
+        let closing = OnDrop(move || threads.is_closed.iter().for_each(|it| *it.write() = true));
         runtime.spawn(async move {
             let _closing = closing;
             pending::<()>().await;
@@ -88,7 +91,13 @@ pub fn serving_runtime(count: usize) -> io::Result<Runtime> {
     Ok(runtime)
 }
 
-fn single_runtime() -> io::Result<Runtime> {
+/// Returns true if the calling thread serves the requests of a server.
+pub(super) fn is_serving() -> bool {
+    IS_SERVING.get()
+}
+
+/// Creates a runtime that has only the calling thread.
+pub fn single_runtime() -> io::Result<Runtime> {
     Builder::new_current_thread().enable_all().build()
 }
 
@@ -134,6 +143,7 @@ impl ServingThreads {
         let (started, handle) = std::sync::mpsc::sync_channel(1);
         let serve = move || match single_runtime() {
             Ok(runtime) => {
+                IS_SERVING.set(true);
                 BALANCER.set(Some(Balancer::new(self, thread)));
                 let _ = started.send(Ok(runtime.handle().clone()));
                 runtime.block_on(pending::<()>());
@@ -191,7 +201,8 @@ impl MovableGroup {
         future: &mut BoxedFuture<T>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<T>> {
-        if self.threads.is_closed.load(Relaxed) {
+        let is_closed = self.threads.is_closed[self.thread.load(Relaxed)].read_recursive();
+        if *is_closed {
             return Poll::Pending;
         }
         let stays = |balancer: &mut Balancer| balancer.keeps(self);
