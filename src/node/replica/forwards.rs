@@ -27,8 +27,7 @@ pub(crate) struct Forwards {
     parked: VecDeque<LocalRequest>,
     /// The numbers of the requests that were received from each process of each node.
     taken: BTreeMap<(NodeId, u64), Window>,
-    /// Requests for the leader of a term up to this one may have been received by an earlier process, or
-    /// forgotten.
+    /// Requests for the leader of a term up to this one may have been forgotten.
     ignorant_up_to: Term,
     /// The first term that this process has led. On an older copy of its directory, it does not know which ones its node led before.
     first_led: Option<Term>,
@@ -43,13 +42,13 @@ struct Window {
 }
 
 impl Forwards {
-    /// Creates the state of the process `incarnation`, which started in `term`.
-    pub(crate) fn new(incarnation: u64, term: Term) -> Self {
+    /// Creates the state of the process `incarnation`.
+    pub(crate) fn new(incarnation: u64) -> Self {
         Forwards {
             sent: Forwarder::new(incarnation),
             parked: VecDeque::new(),
             taken: BTreeMap::new(),
-            ignorant_up_to: term,
+            ignorant_up_to: 0,
             first_led: None,
             route: (0, None),
         }

@@ -195,7 +195,7 @@ fn assemble(
 
     let rng = replica_rng(node, shard);
     let incarnation = rng.fork("incarnation").next_u64();
-    let forwards = Forwards::new(incarnation, restored.hard_state.term);
+    let forwards = Forwards::new(incarnation);
     let (since, members) = last_members(&restored.entries).unwrap_or_default();
     let mut raft = Raft::recalling(
         raft_config(config),
