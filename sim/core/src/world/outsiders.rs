@@ -159,7 +159,10 @@ impl World {
             self.pause_until(deadline, || Violation::new("IDEN", what))
                 .await?;
         }
-        self.saw("the copy of a running member exited");
+        let reason = clone.host.status().failure.unwrap_or_default();
+        if reason.contains("another process runs") {
+            self.saw("the copy of a running member exited");
+        }
         Ok(())
     }
 
