@@ -11,7 +11,7 @@ use crate::{
     env::{rare, task::timeout},
     machine::{
         Caller, Expiry, KeyRange, KeyValue, KeysAtRevision, QueryError, Reader, Refusal, Request,
-        Txn, expiry_of,
+        Txn, expiry_of, since,
     },
     node::{Contender, RequestError},
     types::{Revision, ShardId},
@@ -216,6 +216,11 @@ impl Gateway {
         let mut shards = txn.keys_of_sequence().map(|key| self.shard_of_key(key));
         let first = shards.next();
         txn.is_sequence() && shards.all(|shard| Some(shard) == first)
+    }
+
+    /// Returns true if a put in a sequence may leave out its value, to keep the present one.
+    pub fn can_keep_values(&self) -> bool {
+        self.host.cluster_version(SHARD) >= since::REPEATED_VALUES
     }
 
     /// Commits a [sequence](Self::is_sequence) or a transaction with any number of operations. Returns false if its conditions have failed.

@@ -111,7 +111,11 @@ impl Db {
     #[doc(hidden)]
     pub fn write_shared(&self, key: &[u8], seq: Seq, head: &[u8], tail: &Bytes) -> usize {
         let value = Some(head);
-        self.write_version(KeyVersion { key, seq, value }, ValueTail::Shared(tail))
+        let tail = match self.state.files.shares_repeated.load(Ordering::Relaxed) {
+            true => ValueTail::Repeatable(tail),
+            false => ValueTail::Shared(tail),
+        };
+        self.write_version(KeyVersion { key, seq, value }, tail)
     }
 
     fn write_version(&self, entry: KeyVersion<'_>, tail: ValueTail<'_>) -> usize {
@@ -272,6 +276,16 @@ impl Db {
     #[doc(hidden)]
     pub fn separate_values(&self, bytes_min: usize) {
         self.state.files.separate_values(bytes_min);
+    }
+
+    /// Has the versions of a key share such a value if only its head differs, until the database is closed. Release 0.3 cannot
+    /// read a table in which they do.
+    #[doc(hidden)]
+    pub fn share_repeated_values(&self) {
+        self.state
+            .files
+            .shares_repeated
+            .store(true, Ordering::Relaxed);
     }
 
     /// Has later ranges show only these keys, until the database is closed. Lookups and snapshots still find the others.

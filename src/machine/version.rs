@@ -76,6 +76,8 @@ pub mod since {
     pub const EVENTS_FILE: u32 = 5;
     /// A data directory has a marker that keeps etcd out. Earlier releases refuse its folder.
     pub const MEMBER_MARKER: u32 = 5;
+    /// A sequence can keep the value of a key, and tables store a repeated value once.
+    pub const REPEATED_VALUES: u32 = 5;
 }
 
 /// Returns the newest cluster version that these members permit.

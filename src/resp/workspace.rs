@@ -30,6 +30,9 @@ pub(crate) const KEY_ENTRY_BYTES: usize = 256;
 /// The work of an access beside that for its key, as a number of bytes.
 const ACCESS_BYTES: usize = 512;
 
+/// The size from which on a value that stays is left out of its write, in bytes. Every replica must read it then.
+const KEPT_BYTES_MIN: usize = 512;
+
 /// The content of a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct StringValue {
@@ -48,6 +51,8 @@ pub(crate) struct LoadedKeys {
     pub default_database: RedisDatabase,
     /// True if stored keys can have deadlines.
     pub has_deadlines: bool,
+    /// True if a write may leave out a value that stays.
+    pub can_keep_values: bool,
     /// The node's estimate of the log time, and its wall clock, in milliseconds.
     pub log_time_ms: u64,
     pub wall_ms: u64,
@@ -295,13 +300,16 @@ impl Workspace {
     pub fn end_unit(&mut self) {
         let mut success = Vec::with_capacity(self.own.len());
         while let Some((key, value)) = self.own.pop_first() {
+            let is_kept = value
+                .as_ref()
+                .is_some_and(|it| self.is_kept(&key, &it.bytes));
             self.earlier.insert(key.clone(), value.clone());
             success.push(match value {
                 None => Op::delete(KeyRange::single(key)),
-                Some(StringValue { bytes, lease: 0 }) => Op::put(key, bytes),
+                Some(StringValue { bytes, lease: 0 }) if !is_kept => Op::put(key, bytes),
                 Some(StringValue { bytes, lease }) => Op::PutLeased {
                     key,
-                    value: Some(bytes),
+                    value: (!is_kept).then_some(bytes),
                     lease: Some(lease),
                     want_previous: false,
                 },
@@ -313,6 +321,18 @@ impl Workspace {
                 success,
                 ..Txn::default()
             })),
+        }
+    }
+
+    /// Returns true if a write can leave out these bytes: an earlier step or a condition ensures that the key has them.
+    fn is_kept(&self, key: &Bytes, bytes: &Bytes) -> bool {
+        if !self.loaded.can_keep_values || bytes.len() < KEPT_BYTES_MIN {
+            return false;
+        }
+        match (self.earlier.get(key), self.loaded.kvs.get(key)) {
+            (Some(written), _) => written.as_ref().is_some_and(|it| it.bytes == bytes),
+            (None, Some((Some(kv), _))) => self.read.contains_key(key) && kv.value == bytes,
+            (None, _) => false,
         }
     }
 

@@ -83,12 +83,11 @@ async fn write(db: &DbState, frozen: &FrozenMemtable) -> Result<Vec<Arc<LiveTabl
     let mut cursor = frozen.memtable.first();
     // No rate limit: writers wait for flushes.
     let mut yielder = Yielder::new(None);
-    let mut joined = Vec::new();
     while let Some(entry) = cursor.entry() {
         let tail = cursor.shared_tail();
         let is_due = yielder.count(entry.bytes() + tail.len());
         if gc.keeps(entry) && !expiring.has_expired(entry, gc_watermark) {
-            writer.add(entry.with_tail(tail, &mut joined)).await?;
+            writer.add_joined(entry, tail).await?;
         }
         cursor.advance();
         if is_due {

@@ -66,8 +66,13 @@ impl TableWriter {
 
     /// Adds a version. It must follow all that were added.
     pub(crate) async fn add(&mut self, entry: KeyVersion<'_>) -> Result<()> {
+        self.add_joined(entry, &[]).await
+    }
+
+    /// Does the same for a value that continues with `tail`.
+    pub(crate) async fn add_joined(&mut self, entry: KeyVersion<'_>, tail: &[u8]) -> Result<()> {
         let builder = self.builder_for(entry.key).await?;
-        builder.add(entry);
+        builder.add(entry, tail);
         builder.drain().await
     }
 

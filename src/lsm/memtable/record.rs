@@ -24,6 +24,9 @@ const TOMBSTONE: u32 = u32::MAX;
 /// The bit of the key length that marks a record with a shared tail.
 const HAS_TAIL: u32 = 1 << 31;
 
+/// A repeated tail counts as one part in so many of its size. It takes no memory, but a flush and a replay of the log must read it.
+const REPEATED_SHARE: usize = 16;
+
 /// A version in memory, followed by its key and its value.
 #[repr(C)]
 pub(crate) struct VersionRecord {
@@ -46,6 +49,8 @@ pub(crate) enum ValueTail<'a> {
     Copied(&'a [u8]),
     /// It stays where it is.
     Shared(&'a Bytes),
+    /// The same, but an equal tail of the previous version may take its place.
+    Repeatable(&'a Bytes),
 }
 
 impl ValueTail<'_> {
@@ -53,20 +58,26 @@ impl ValueTail<'_> {
     pub(crate) fn bytes(self) -> usize {
         match self {
             ValueTail::Copied(tail) => tail.len(),
-            ValueTail::Shared(tail) => tail.len(),
+            ValueTail::Shared(tail) | ValueTail::Repeatable(tail) => tail.len(),
         }
     }
 }
 
 /// Writes a version into the arena, with `tail` behind its value. Returns it with its size in bytes, which includes a shared tail.
-pub(crate) fn new_record(
+///
+/// # Safety `repeated` must live as long as the arena. It takes the place of a shared tail.
+pub(crate) unsafe fn new_record(
     arena: &mut Arena,
     entry: KeyVersion<'_>,
     tail: ValueTail<'_>,
+    repeated: Option<&[u8]>,
 ) -> (NonNull<VersionRecord>, usize) {
     let (copied, shared) = match tail {
         ValueTail::Copied(tail) => (tail, None),
-        ValueTail::Shared(tail) => (&[][..], entry.value.map(|_| arena.keep(tail.clone()))),
+        ValueTail::Shared(tail) | ValueTail::Repeatable(tail) => {
+            let place = |_| repeated.map_or_else(|| arena.keep(tail.clone()), NonNull::from);
+            (&[][..], entry.value.map(place))
+        }
     };
     let header = RecordHeader {
         seq: entry.seq,
@@ -93,7 +104,8 @@ pub(crate) fn new_record(
             next.cast::<NonNull<[u8]>>().write_unaligned(shared);
         }
     }
-    (record, before_tail + tail.bytes())
+    let tail_bytes = repeated.map_or(tail.bytes(), |it| it.len() / REPEATED_SHARE);
+    (record, before_tail + tail_bytes)
 }
 
 /// The length of a key or value, which is below `end`. The layers above limit it to far less.

@@ -90,7 +90,7 @@ impl SkipListWriter {
     /// earlier version with the same key and number. Panics if the key has a newer version.
     pub(crate) fn insert(&mut self, entry: KeyVersion<'_>, tail: ValueTail<'_>) -> usize {
         let target = SeekTarget::new(entry.key, entry.seq);
-        let (record, bytes) = record::new_record(&mut self.arena, entry, tail);
+        let (record, bytes) = self.new_record(entry, tail);
         if let Some(place) = self.place_at_end(&target) {
             // The key is new, so no bucket has it. Ascending keys would only displace others.
             assert_is_newest(place, &target, entry.key);
@@ -114,6 +114,25 @@ impl SkipListWriter {
         // SAFETY: the record is part of the list, which owns the index.
         unsafe { bucket.set(record, node) };
         bytes + split_bytes
+    }
+
+    /// Writes the record of a version. A repeated tail is noticed only if the hash index has its key.
+    fn new_record(
+        &mut self,
+        entry: KeyVersion<'_>,
+        tail: ValueTail<'_>,
+    ) -> (NonNull<VersionRecord>, usize) {
+        let repeated = match tail {
+            ValueTail::Repeatable(tail) => {
+                let previous = self.list.index.bucket(entry.key).newest();
+                // SAFETY: the list keeps its records alive.
+                let previous = previous.map(|it| unsafe { record::shared_tail(it) });
+                previous.filter(|previous| *previous == &tail[..])
+            }
+            _ => None,
+        };
+        // SAFETY: the arena keeps the shared tails of all its records.
+        unsafe { record::new_record(&mut self.arena, entry, tail, repeated) }
     }
 
     /// Returns the place behind the last version, if the target belongs there.

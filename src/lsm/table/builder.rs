@@ -8,11 +8,16 @@ use super::{
     block::BlockBuilder,
     bloom::BloomBuilder,
     compression::{Compression, Compressor},
-    format::{Footer, Handle, PLAIN_VERSION, Properties, VALUE_BLOCKS_VERSION, VERSION, seal},
+    format::{
+        Footer, Handle, PLAIN_VERSION, Properties, VALUE_BLOCKS_VERSION, VALUE_FILES_VERSION,
+        VERSION,
+    },
     fragments,
     large_values::{LargeValues, ValueFile, large_bytes},
+    output::TableOutput,
     reader::TableInfo,
-    value_blocks::{ValueReference, put_reference},
+    value_block_builder::ValueBlockBuilder,
+    value_blocks::{ForeignUses, ValueReference, put_reference},
 };
 use crate::{
     codec::put_varint,
@@ -33,27 +38,11 @@ const RESTART_INTERVAL: usize = 4;
 /// The same for the index. Every read searches it, so all of its keys are stored in full.
 const INDEX_RESTART_INTERVAL: usize = 1;
 
-/// The size at which finished blocks are written to the file, in bytes.
-const WRITE_BYTES: usize = 256 << 10;
-
-/// The number of bytes after which the file is synced. Syncing a whole table at once would keep the
-/// disk busy, and delay the syncs of a log on the same disk.
-const SYNC_BYTES: u64 = 1 << 20;
-
 /// A table that is being written.
 pub(crate) struct TableBuilder {
-    id: u64,
-    file: Arc<dyn File>,
+    output: TableOutput,
     block_bytes: usize,
-    /// The size at which finished blocks are written.
-    write_bytes: usize,
     bits_per_key: usize,
-    /// Finished blocks that are not written to the file yet.
-    buffer: Vec<u8>,
-    /// The length of the file.
-    written: u64,
-    /// The length up to which the file is synced.
-    synced: u64,
     block: BlockBuilder,
     index: BlockBuilder,
     bloom: BloomBuilder,
@@ -67,10 +56,12 @@ pub(crate) struct TableBuilder {
     /// The size from which on such a value has a block of its own, in bytes.
     large_bytes: usize,
     large_values: LargeValues,
-    /// The value block that is being written.
-    values: Vec<u8>,
-    /// The compressor of value blocks. Keys may be worth compressing where values are not.
-    values_compressor: Compressor,
+    foreign_uses: ForeignUses,
+    /// True if a repeated value is not stored again.
+    shares_repeated: bool,
+    values: ValueBlockBuilder,
+    /// The place of the newest value block among all blocks.
+    values_place: u32,
     /// The number of finished data blocks and value blocks.
     blocks: u32,
     /// The version of the format that the contents need.
@@ -88,14 +79,9 @@ impl TableBuilder {
     /// Begins table `id` in an empty file. `level` determines the compression of its data blocks.
     pub(crate) fn new(id: u64, file: Arc<dyn File>, level: usize, options: &Options) -> Self {
         TableBuilder {
-            id,
-            file,
+            output: TableOutput::new(id, file),
             block_bytes: options.block_bytes,
-            write_bytes: rare::limit("the size of a table's writes", WRITE_BYTES, 1),
             bits_per_key: options.bloom_bits_per_key,
-            buffer: Vec::new(),
-            written: 0,
-            synced: 0,
             block: BlockBuilder::new(RESTART_INTERVAL),
             index: BlockBuilder::new(INDEX_RESTART_INTERVAL),
             bloom: BloomBuilder::default(),
@@ -106,8 +92,10 @@ impl TableBuilder {
             separate_bytes: usize::MAX,
             large_bytes: large_bytes(options),
             large_values: LargeValues::default(),
-            values: Vec::new(),
-            values_compressor: Compressor::new(options.compression_of(level)),
+            foreign_uses: ForeignUses::default(),
+            shares_repeated: false,
+            values: ValueBlockBuilder::new(options.compression_of(level)),
+            values_place: 0,
             blocks: 0,
             version: PLAIN_VERSION,
             lengths: Vec::new(),
@@ -124,15 +112,26 @@ impl TableBuilder {
         self
     }
 
-    /// Adds a version. It must follow all that were added. [`Self::drain`] must be called
-    /// afterwards.
-    pub(crate) fn add(&mut self, entry: KeyVersion<'_>) {
-        let separate = entry.value.filter(|it| it.len() >= self.separate_bytes);
-        let beside = entry.value.filter(|_| separate.is_none());
-        self.begin_entry(entry, beside.map_or(0, <[u8]>::len));
-        match separate {
-            Some(value) => self.add_separately(entry, value),
-            None => self.block.add(entry),
+    /// Sets whether the versions of a key share such a value if only its head differs.
+    pub(crate) fn share_repeated_values(mut self, shares: bool) -> Self {
+        self.shares_repeated = shares;
+        self
+    }
+
+    /// Adds a version whose value continues with `tail`. It must follow all that were added.
+    /// [`Self::drain`] must be called afterwards.
+    pub(crate) fn add(&mut self, entry: KeyVersion<'_>, tail: &[u8]) {
+        let value = [entry.value.unwrap_or_default(), tail];
+        let length = value[0].len() + tail.len();
+        if length >= self.separate_bytes {
+            self.begin_entry(entry, 0);
+            let start = self.add_separately(value, length);
+            put_reference(&mut self.scratch, self.values_place, start, value);
+            self.add_reference(entry);
+        } else {
+            self.begin_entry(entry, length);
+            self.block.add(entry.with_tail(tail, &mut self.scratch));
+            self.scratch.clear();
         }
         self.end_entry(entry);
     }
@@ -147,11 +146,11 @@ impl TableBuilder {
         self.begin_entry(entry, 0);
         value.put_foreign(&mut self.scratch);
         self.add_reference(entry);
-        let used_bytes = value.block.length;
+        let used_bytes = self.foreign_uses.count(value);
         self.large_values
             .files
             .add(ValueFile { used_bytes, ..file });
-        self.version = VERSION;
+        self.version = self.version.max(value.version).max(VALUE_FILES_VERSION);
         self.end_entry(entry);
     }
 
@@ -182,22 +181,29 @@ impl TableBuilder {
         }
     }
 
-    /// Adds a value to the value block, and the reference to it to the data block.
-    fn add_separately(&mut self, entry: KeyVersion<'_>, value: &[u8]) {
-        let is_large = value.len() >= self.large_bytes;
+    /// Adds a value of this length to the newest value block, unless it is there already. Returns its start.
+    fn add_separately(&mut self, value: [&[u8]; 2], length: usize) -> usize {
+        if self.shares_repeated
+            && let Some(start) = self.values.find_repeated(value)
+        {
+            rare::probe("a table has a repeated value");
+            self.version = VERSION;
+            return start;
+        }
+        let is_large = length >= self.large_bytes;
         if is_large {
             self.cut_values();
         }
-        put_reference(&mut self.scratch, self.blocks, self.values.len(), value);
-        self.add_reference(entry);
-        self.values.extend_from_slice(value);
+        self.values_place = self.blocks;
+        let start = self.values.add(value);
         if is_large {
-            let before = self.buffer.len();
+            let before = self.output.bytes();
             self.cut_values();
-            self.large_values.own_bytes += (self.buffer.len() - before) as u64;
-        } else if self.values.len() >= self.block_bytes {
+            self.large_values.own_bytes += self.output.bytes() - before;
+        } else if self.values.open_bytes() >= self.block_bytes {
             self.cut_values();
         }
+        start
     }
 
     /// Adds a version with the reference in `scratch` to the data block.
@@ -228,17 +234,14 @@ impl TableBuilder {
 
     /// The size of the table so far, with its values in other files and without the blocks behind its data.
     pub(crate) fn bytes(&self) -> usize {
-        let open = self.block.len() + self.values.len();
-        let stored = self.written + self.large_values.files.used_bytes();
-        stored as usize + self.buffer.len() + open + self.tombstones_bytes
+        let open = self.block.len() + self.values.open_bytes();
+        let stored = self.output.bytes() + self.large_values.files.used_bytes();
+        stored as usize + open + self.tombstones_bytes
     }
 
     /// Writes finished blocks to the file if there are enough of them.
     pub(crate) async fn drain(&mut self) -> Result<()> {
-        match self.buffer.len() < self.write_bytes {
-            true => Ok(()),
-            false => self.write().await,
-        }
+        self.output.drain().await
     }
 
     /// Completes the table and makes it durable. Its name in the directory is not durable yet.
@@ -258,44 +261,42 @@ impl TableBuilder {
             properties.entries > 0 || properties.range_tombstones > 0,
             "a table is not empty"
         );
-        self.add_tail();
-        self.write().await?;
-        self.file.sync().await?;
+        let footer = self.add_tail();
+        self.output.finish(&footer).await?;
         Ok(TableInfo {
-            id: self.id,
-            bytes: self.written,
+            id: self.output.id,
+            bytes: self.output.bytes(),
             properties: self.properties,
             values: self.large_values,
         })
     }
 
-    /// Adds filter, properties, index and footer. They are read once and stay in memory, so
+    /// Adds filter, properties and index, and returns the footer. They are read once and stay in memory, so
     /// compressing them would save little.
-    fn add_tail(&mut self) {
+    fn add_tail(&mut self) -> Footer {
         let mut payload = Vec::new();
         self.bloom.finish(self.bits_per_key, &mut payload);
-        let filter = self.add_block(&mut payload, Compression::None);
+        let filter = self.add_plain_block(&mut payload);
         self.properties.encode(&mut payload);
-        let properties = self.add_block(&mut payload, Compression::None);
+        let properties = self.add_plain_block(&mut payload);
         let index = (self.properties.entries > 0).then(|| {
             self.index.finish(&mut payload);
-            self.add_block(&mut payload, Compression::None)
+            self.add_plain_block(&mut payload)
         });
         let tombstones = (!self.tombstones.is_empty()).then(|| {
             fragments::encode(&self.tombstones, &mut payload);
-            self.add_block(&mut payload, Compression::None)
+            self.add_plain_block(&mut payload)
         });
         let length = |block: Handle| u32::try_from(block.length).expect("under 4 GiB");
-        let footer = Footer {
+        Footer {
             filter_offset: filter.offset,
             filter_length: length(filter),
             properties_length: length(properties),
             index_length: index.map_or(0, length),
             tombstones_length: tombstones.map_or(0, length),
-            id: self.id,
+            id: self.output.id,
             version: self.version,
-        };
-        self.buffer.extend_from_slice(&footer.encode());
+        }
     }
 
     fn count(&mut self, entry: KeyVersion<'_>, is_first: bool) {
@@ -307,6 +308,7 @@ impl TableBuilder {
         if is_first || self.last_key != entry.key {
             properties.keys += 1;
             self.bloom.add(entry.key);
+            self.values.next_key();
         }
         properties.entries += 1;
         properties.tombstones += u64::from(entry.value.is_none());
@@ -317,41 +319,36 @@ impl TableBuilder {
     /// Closes the current data block, behind the values that it refers to.
     fn cut_block(&mut self) {
         self.cut_values();
-        let mut payload = std::mem::take(&mut self.scratch);
-        self.block.finish(&mut payload);
-        let compression = self.compressor.compress(&mut payload);
-        self.add_listed_block(&mut payload, compression);
+        self.block.finish(&mut self.scratch);
+        let (compression, stored) = self.compressor.compress(&self.scratch);
+        let block = self.output.add(compression, stored);
+        self.list(block);
+        self.scratch.clear();
         self.is_unindexed = true;
-        self.scratch = payload;
     }
 
     /// Closes the current value block, if there is one.
     fn cut_values(&mut self) {
-        if self.values.is_empty() {
+        let Some((compression, stored)) = self.values.close() else {
             return;
-        }
-        let mut payload = std::mem::take(&mut self.values);
-        let compression = self.values_compressor.compress(&mut payload);
-        self.add_listed_block(&mut payload, compression);
-        self.values = payload;
+        };
+        let block = self.output.add(compression, stored);
+        self.list(block);
         self.version = self.version.max(VALUE_BLOCKS_VERSION);
         rare::probe("a table has a value block");
     }
 
-    /// Appends a block that the next entry of the index lists.
-    fn add_listed_block(&mut self, stored: &mut Vec<u8>, compression: Compression) {
-        let length = self.add_block(stored, compression).length;
-        put_varint(&mut self.lengths, length);
+    /// Has the next entry of the index list a block.
+    fn list(&mut self, block: Handle) {
+        put_varint(&mut self.lengths, block.length);
         self.blocks += 1;
     }
 
-    /// Appends a block to the buffer and empties `stored`.
-    fn add_block(&mut self, stored: &mut Vec<u8>, compression: Compression) -> Handle {
-        let offset = self.written + self.buffer.len() as u64;
-        seal(stored, compression, self.id, offset);
-        let length = stored.len() as u64;
-        self.buffer.append(stored);
-        Handle { offset, length }
+    /// Adds a block without compression, and empties `payload`.
+    fn add_plain_block(&mut self, payload: &mut Vec<u8>) -> Handle {
+        let block = self.output.add(Compression::None, payload);
+        payload.clear();
+        block
     }
 
     /// Adds the index entry of a block that ends with the last version. `next` is the next key.
@@ -369,24 +366,6 @@ impl TableBuilder {
         });
         self.lengths.clear();
         self.is_unindexed = false;
-    }
-
-    async fn write(&mut self) -> Result<()> {
-        let offset = self.file.append(&self.buffer).await?;
-        assert_eq!(offset, self.written, "a table has one writer");
-        self.written += self.buffer.len() as u64;
-        self.buffer.clear();
-        if self.written - self.synced
-            >= rare::bound(
-                "the bytes between syncs of a table",
-                SYNC_BYTES as usize,
-                512,
-            ) as u64
-        {
-            self.file.sync().await?;
-            self.synced = self.written;
-        }
-        Ok(())
     }
 }
 

@@ -7,7 +7,7 @@ use super::{
     block::{Block, BlockCursor},
     format::{Handle, Properties},
     reader::{BlockKind, Table, TableTail},
-    value_blocks::ValueReference,
+    value_blocks::{ForeignUses, ValueReference},
 };
 use crate::lsm::{
     error::{LsmError, Result},
@@ -80,8 +80,9 @@ struct Check<'a> {
     counted: Properties,
     /// The value blocks that were read last, of a value file and of the table itself.
     values: [Option<((u64, Handle), Block)>; 2],
-    /// The size of the blocks in value files, once for each reference.
+    /// The size of the blocks in value files that were referred to.
     foreign_bytes: u64,
+    foreign_uses: ForeignUses,
     /// The number of own value blocks that were read.
     value_blocks: usize,
 }
@@ -108,6 +109,7 @@ impl<'a> Check<'a> {
             counted: Properties::default(),
             values: [None, None],
             foreign_bytes: 0,
+            foreign_uses: ForeignUses::default(),
             value_blocks: 0,
         }
     }
@@ -174,7 +176,9 @@ impl<'a> Check<'a> {
         let reference = ValueReference::decode(table, &self.tail, from, reference)?;
         let place @ (file, handle) = (reference.file, reference.block);
         let is_own = file == table.info().id;
-        self.foreign_bytes += if is_own { 0 } else { handle.length };
+        if !is_own {
+            self.foreign_bytes += self.foreign_uses.count(&reference);
+        }
         // The values of an own block may lie between those in other files.
         let last = &mut self.values[usize::from(is_own)];
         let block = match last.take().filter(|(last, _)| *last == place) {
@@ -186,7 +190,7 @@ impl<'a> Check<'a> {
                 table.read_block(handle, BlockKind::Values(file)).await?
             }
         };
-        reference.value_in(table, &last.insert((place, block)).1)?;
+        reference.bytes_in(table, &last.insert((place, block)).1)?;
         Ok((report.bytes - before) as usize)
     }
 

@@ -82,8 +82,8 @@ impl Compressor {
         }
     }
 
-    /// Compresses a payload in place if that saves enough. Returns the algorithm that was used.
-    pub(crate) fn compress(&mut self, payload: &mut Vec<u8>) -> Compression {
+    /// Compresses a payload if that saves enough. Returns the algorithm that was used, and the bytes to store.
+    pub(crate) fn compress<'a>(&'a mut self, payload: &'a [u8]) -> (Compression, &'a [u8]) {
         self.uncompressed += 1;
         let is_tried =
             self.uncompressed < SAMPLE_BLOCKS || self.uncompressed.is_multiple_of(SAMPLE_BLOCKS);
@@ -96,12 +96,10 @@ impl Compressor {
         match stored {
             Some(length) if length <= payload.len() - payload.len() / 8 => {
                 self.uncompressed = 0;
-                self.buffer.truncate(length);
-                std::mem::swap(payload, &mut self.buffer);
-                self.kind
+                (self.kind, &self.buffer[..length])
             }
             // An uncompressed payload can always be stored.
-            _ => Compression::None,
+            _ => (Compression::None, payload),
         }
     }
 
@@ -193,6 +191,12 @@ mod tests {
 
     const KINDS: [Compression; 3] = [Compression::None, Compression::Lz4, Compression::Zstd];
 
+    fn compressed(kind: Compression, payload: &[u8]) -> (Compression, Vec<u8>) {
+        let mut compressor = Compressor::new(kind);
+        let (used, stored) = compressor.compress(payload);
+        (used, stored.to_vec())
+    }
+
     proptest! {
         #[test]
         fn a_payload_comes_back_as_it_was(
@@ -202,8 +206,7 @@ mod tests {
             ],
         ) {
             for kind in KINDS {
-                let mut stored = payload.clone();
-                let used = Compressor::new(kind).compress(&mut stored);
+                let (used, stored) = compressed(kind, &payload);
                 prop_assert!(used == kind || used == Compression::None);
                 prop_assert!(stored.len() <= payload.len());
                 let back = Expander::default().expand(used, stored.into());
@@ -235,21 +238,15 @@ mod tests {
             let mut payload: Vec<u8> = (0..4000).map(|_| rng.below(256) as u8).collect();
             let before = payload.clone();
             payload.extend_from_slice(&[7; 300]);
-            let mut stored = payload.clone();
-            assert_eq!(
-                Compressor::new(kind).compress(&mut stored),
-                Compression::None
-            );
-            assert_eq!(stored, payload);
-            let mut repeated = [before.clone(), before].concat();
-            assert_eq!(Compressor::new(kind).compress(&mut repeated), kind);
+            assert_eq!(compressed(kind, &payload), (Compression::None, payload));
+            assert_eq!(compressed(kind, &before.repeat(2)).0, kind);
         }
     }
 
     #[test]
     fn compression_pauses_for_incompressible_blocks_and_resumes() {
         let mut compressor = Compressor::new(Compression::Lz4);
-        let mut shrinks = |mut payload| compressor.compress(&mut payload) == Compression::Lz4;
+        let mut shrinks = |payload: Vec<u8>| compressor.compress(&payload).0 == Compression::Lz4;
         assert!(!(0..SAMPLE_BLOCKS).any(|_| shrinks((0..=255).collect())));
         assert!(!(1..SAMPLE_BLOCKS).any(|_| shrinks(vec![7; 256])));
         assert!((0..3 * SAMPLE_BLOCKS).all(|_| shrinks(vec![7; 256])));
@@ -272,8 +269,8 @@ mod tests {
     #[test]
     fn a_length_that_is_not_the_payload_s_is_refused() {
         for kind in [Compression::Lz4, Compression::Zstd] {
-            let mut stored = vec![7; 100];
-            assert_eq!(Compressor::new(kind).compress(&mut stored), kind);
+            let (used, mut stored) = compressed(kind, &[7; 100]);
+            assert_eq!(used, kind);
             for claim in 90..110_u8 {
                 stored[0] = claim;
                 let back = Expander::default().expand(kind, stored.clone().into());

@@ -25,8 +25,8 @@
 //!                         reference stands in place of the value
 //! reference = block varint │ start varint │ length varint │ head
 //!            block:       the place of a value block among the data blocks and value blocks
-//!            head:        the first 36 bytes of the value
-//!            or, in version 4, into a value file (`large_values.rs`):
+//!            head:        the first 36 bytes of the value; in version 5 the block may have others there
+//!            or, from version 4 on, into a value file (`large_values.rs`):
 //!            file id varint │ offset of the block varint │ 0 │ length of the block varint
 //!            │ start varint │ length varint │ head
 //!
@@ -53,7 +53,8 @@
 //! footer   = offset of the filter block u64 │ lengths of filter, properties, index and tombstones
 //!            block, each u32, 0 if missing │ table id u64 │ checksum u32 │ version u32 │ magic 8 bytes
 //!            checksum:    CRC-32 of the rest of the footer
-//!            version:     4 if the table refers to a value file, 3 if it has value blocks, else 2
+//!            version:     5 if the table may have repeated values, 4 if it refers to a value file,
+//!                         3 if it has value blocks, else 2
 //! ```
 
 use bytes::Bytes;
@@ -66,8 +67,11 @@ use crate::lsm::{key_version::Seq, range_tombstones::Fragment};
 /// The last bytes of every table.
 pub(super) const MAGIC: [u8; 8] = *b"sisTABLE";
 
-/// The newest version of this format.
-pub(super) const VERSION: u32 = 4;
+/// The newest version of this format, which has repeated values.
+pub(super) const VERSION: u32 = 5;
+
+/// The version of a table that refers to value files, which release 0.3 reads.
+pub(super) const VALUE_FILES_VERSION: u32 = 4;
 
 /// The version of a table whose value blocks are all its own.
 pub(super) const VALUE_BLOCKS_VERSION: u32 = 3;
@@ -139,11 +143,19 @@ pub(super) enum BadFooter {
     Corrupt(DecodeError),
 }
 
-/// Completes the stored bytes in `block` to a block of table `id` at `offset`.
-pub(super) fn seal(block: &mut Vec<u8>, compression: Compression, id: u64, offset: u64) {
-    block.push(compression.byte());
-    let checksum = checksum(block, id, offset);
-    block.extend_from_slice(&checksum.to_le_bytes());
+/// Appends a block of table `id` at `offset`, with these stored bytes.
+pub(super) fn put_block(
+    out: &mut Vec<u8>,
+    stored: &[u8],
+    compression: Compression,
+    id: u64,
+    offset: u64,
+) {
+    let start = out.len();
+    out.extend_from_slice(stored);
+    out.push(compression.byte());
+    let checksum = checksum(&out[start..], id, offset);
+    out.extend_from_slice(&checksum.to_le_bytes());
 }
 
 /// Checks a block that was read from `offset` of table `id`. Returns its compression and the stored

@@ -45,9 +45,11 @@ mod fragments;
 mod handles;
 mod index;
 mod large_values;
+mod output;
 mod prefetch;
 mod reader;
 mod reverse;
+mod value_block_builder;
 mod value_blocks;
 
 pub(crate) use access::{ReadPools, TableAccess};

@@ -86,6 +86,8 @@ pub(super) struct TableTail {
     pub(super) filter: Bloom,
     /// Its range tombstones.
     pub(super) tombstones: Arc<RangeTombstones>,
+    /// The version of its format.
+    pub(super) version: u32,
 }
 
 impl Table {
@@ -206,6 +208,7 @@ impl Table {
             index,
             filter,
             tombstones: Arc::new(tombstones),
+            version: footer.version,
         })
     }
 

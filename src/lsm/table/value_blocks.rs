@@ -4,6 +4,10 @@
 //! of keys and skipped versions read data blocks alone, so their cost does not depend on the size of the values.
 //!
 //! This is the design of Pebble's value blocks. The block is in the table's own file, or in a value file (`large_values`).
+//!
+//! A value is *repeated* if it differs from that of the next newer version in its head alone, as after a change of a key's deadline.
+//! Both references then end at the same byte, and the head of each replaces the first bytes at its start. Nothing refers to
+//! another version, so the removal of versions needs no further rule, and no higher layer knows of it.
 
 use bytes::Bytes;
 
@@ -11,7 +15,7 @@ use super::{
     block::{Block, StoredValue},
     blocks::Blocks,
     cache::Caching,
-    format::Handle,
+    format::{Handle, VERSION},
     reader::{Table, TableInfo, TableTail},
 };
 use crate::{
@@ -36,14 +40,41 @@ pub(crate) struct ValueReference {
     pub(crate) length: usize,
     /// The first bytes of the value.
     pub(super) head: Bytes,
+    /// The format version of the table that has the reference.
+    pub(super) version: u32,
+}
+
+/// Counts the bytes of value files that a table uses.
+#[derive(Default)]
+pub(super) struct ForeignUses {
+    /// The file, block and end of the last value.
+    last: Option<(u64, Handle, usize)>,
+}
+
+impl ForeignUses {
+    /// Returns the bytes that the next reference adds: its block, unless the value is repeated.
+    pub(super) fn count(&mut self, value: &ValueReference) -> u64 {
+        let end = (
+            value.file,
+            value.block,
+            value.start.saturating_add(value.length),
+        );
+        match self.last.replace(end) == Some(end) {
+            true => 0,
+            false => value.block.length,
+        }
+    }
 }
 
 /// Appends the reference to a value at `start` of the block that has this place among all blocks.
-pub(super) fn put_reference(out: &mut Vec<u8>, place: u32, start: usize, value: &[u8]) {
-    for number in [place.into(), start as u64, value.len() as u64] {
+pub(super) fn put_reference(out: &mut Vec<u8>, place: u32, start: usize, value: [&[u8]; 2]) {
+    let length = value[0].len() + value[1].len();
+    for number in [place.into(), start as u64, length as u64] {
         put_varint(out, number);
     }
-    out.extend_from_slice(&value[..value.len().min(VALUE_HEAD_BYTES)]);
+    for piece in ValuePart::Head.of(value) {
+        out.extend_from_slice(piece);
+    }
 }
 
 impl ValueReference {
@@ -82,6 +113,7 @@ impl ValueReference {
             start: start.try_into().ok()?,
             length: length.try_into().ok()?,
             head: bytes.slice_ref(head),
+            version: tail.version,
         })
     }
 
@@ -98,15 +130,26 @@ impl ValueReference {
         out.extend_from_slice(&self.head);
     }
 
-    /// Returns the value, which shares the memory of its block. Errors: the block has none there that begins with the head.
-    pub(super) fn value_in(&self, table: &Table, block: &Block) -> Result<Bytes> {
+    /// Returns the bytes at the place of the value. Errors: the block has none there that fit the head.
+    pub(super) fn bytes_in<'a>(&self, table: &Table, block: &'a Block) -> Result<&'a [u8]> {
         let rest = block.payload().get(self.start..);
-        let value = rest.and_then(|rest| rest.get(..self.length));
-        let value = value.filter(|value| *ValuePart::Head.of([value, &[]])[0] == self.head);
+        let bytes = rest.and_then(|rest| rest.get(..self.length));
+        let fits = |bytes: &&[u8]| {
+            self.head.len() == self.length.min(VALUE_HEAD_BYTES)
+                && (self.version == VERSION || bytes.starts_with(&self.head))
+        };
         let (what, offset) = ("the value that its key refers to", self.start);
         let error = || table.error_in(self.file, self.block, DecodeError { what, offset });
-        let value = value.ok_or_else(error)?;
-        Ok(block.payload().slice_ref(value))
+        bytes.filter(fits).ok_or_else(error)
+    }
+
+    /// Returns the value. Unless it is repeated, it shares the memory of its block.
+    fn value_in(&self, table: &Table, block: &Block) -> Result<Bytes> {
+        let bytes = self.bytes_in(table, block)?;
+        Ok(match bytes.starts_with(&self.head) {
+            true => block.payload().slice_ref(bytes),
+            false => [&self.head, &bytes[self.head.len()..]].concat().into(),
+        })
     }
 }
 

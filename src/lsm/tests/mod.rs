@@ -14,6 +14,7 @@ mod model;
 mod purge;
 mod ranges;
 mod readers;
+mod repeated_values;
 mod sharing;
 mod stops;
 mod value_files;

@@ -2,7 +2,7 @@
 
 use std::sync::{
     Arc,
-    atomic::{AtomicU64, AtomicUsize, Ordering},
+    atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
 };
 
 use super::obsolete_files::{LiveTable, ObsoleteFiles};
@@ -28,6 +28,8 @@ pub(crate) struct Files {
     next_id: AtomicU64,
     /// The size from which on values go into value blocks, in bytes.
     separate_bytes: AtomicUsize,
+    /// True if new tables store a repeated value once.
+    pub(crate) shares_repeated: AtomicBool,
     obsolete_files: Arc<ObsoleteFiles>,
 }
 
@@ -49,6 +51,7 @@ impl Files {
             options,
             next_id: AtomicU64::new(next_id),
             separate_bytes: AtomicUsize::new(usize::MAX),
+            shares_repeated: AtomicBool::new(false),
             obsolete_files,
         }
     }
@@ -82,7 +85,9 @@ impl Files {
     pub(crate) async fn create(&self, id: u64, level: usize) -> Result<TableBuilder> {
         let file = self.disk.create(&self.path(id)).await?;
         let builder = TableBuilder::new(id, file, level, &self.options);
-        Ok(builder.separate_values(self.separate_bytes.load(Ordering::Relaxed)))
+        Ok(builder
+            .separate_values(self.separate_bytes.load(Ordering::Relaxed))
+            .share_repeated_values(self.shares_repeated.load(Ordering::Relaxed)))
     }
 
     /// Has new tables store values of at least this size in value blocks.

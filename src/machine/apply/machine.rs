@@ -129,9 +129,7 @@ impl Machine {
     #[doc(hidden)]
     pub async fn apply_entry(&mut self, entry: &Entry) -> Result<EntryOutcome, MachineError> {
         let at = entry.at;
-        self.publisher
-            .recent()
-            .count_entry(entry.payload.data().len());
+        self.writer.entry_bytes += entry.payload.data().len();
         let outcome = match &entry.payload {
             Payload::Command { log_time_ms, data } if ShardCommand::is_one(data) => {
                 return self.apply_shard_command(at, *log_time_ms, data).await;

@@ -10,8 +10,8 @@ use super::{
     Request, Target, Txn,
     kind::{
         ALARM, AUTH, CLUSTER_VERSION, COMPACT, CORRUPTION_ALARM, ENABLE_DEADLINES, EXTENDED_TXN,
-        LEASE_CHECKPOINT, LEASE_GRANT, LEASE_REVOKE, MEMBERS, SELECTING_TXN, SEQUENCE, TEST, TXN,
-        UNSEAL, kind_of_txn,
+        KEEPING_SEQUENCE, LEASE_CHECKPOINT, LEASE_GRANT, LEASE_REVOKE, MEMBERS, SELECTING_TXN,
+        SEQUENCE, TEST, TXN, UNSEAL, kind_of_sequence, kind_of_txn,
     },
 };
 use crate::{
@@ -81,8 +81,8 @@ fn request(input: &mut Decoder, kind: u8) -> Result<Request, DecodeError> {
             }
             Request::Txn(txn)
         }
-        SEQUENCE => match txn(input, 1)? {
-            txn if txn.is_sequence() => Request::Sequence(txn),
+        kind @ (SEQUENCE | KEEPING_SEQUENCE) => match txn(input, 1)? {
+            txn if txn.is_sequence() && kind_of_sequence(&txn) == kind => Request::Sequence(txn),
             _ => return Err(input.error("a transaction that is no sequence")),
         },
         ENABLE_DEADLINES => Request::EnableDeadlines,

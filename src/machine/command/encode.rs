@@ -8,7 +8,8 @@ use super::{
     Request, Target, Txn,
     kind::{
         ALARM, AUTH, CLUSTER_VERSION, COMPACT, CORRUPTION_ALARM, ENABLE_DEADLINES,
-        LEASE_CHECKPOINT, LEASE_GRANT, LEASE_REVOKE, MEMBERS, SEQUENCE, TEST, UNSEAL, kind_of_txn,
+        LEASE_CHECKPOINT, LEASE_GRANT, LEASE_REVOKE, MEMBERS, TEST, UNSEAL, kind_of_sequence,
+        kind_of_txn,
     },
 };
 use crate::{
@@ -42,7 +43,7 @@ impl Command {
             Request::Alarm { .. } => ALARM,
             Request::CorruptionAlarm { .. } => CORRUPTION_ALARM,
             Request::Unseal(_) => UNSEAL,
-            Request::Sequence(_) => SEQUENCE,
+            Request::Sequence(txn) => kind_of_sequence(txn),
             Request::EnableDeadlines => ENABLE_DEADLINES,
             Request::Test(_) => TEST,
         });

@@ -29,6 +29,8 @@ pub(super) const CORRUPTION_ALARM: u8 = 13;
 pub(super) const SELECTING_TXN: u8 = 14;
 pub(super) const SEQUENCE: u8 = 16;
 pub(super) const ENABLE_DEADLINES: u8 = 17;
+/// A sequence with a put that keeps its value.
+pub(super) const KEEPING_SEQUENCE: u8 = 18;
 pub(super) const TEST: u8 = 255;
 
 /// Returns the cluster version that introduced the kind and the header of an encoded command, or `None` if this software
@@ -44,6 +46,7 @@ pub fn version_of_command(data: &[u8]) -> Option<u32> {
         SHARD_COMMAND => return Some(since::SHARDS),
         SEQUENCE => since::SEQUENCES,
         ENABLE_DEADLINES => since::DEADLINES,
+        KEEPING_SEQUENCE => since::REPEATED_VALUES,
         TEST => TEST_VERSION,
         _ => return None,
     };
@@ -64,6 +67,14 @@ pub(super) fn kind_of_txn(txn: &Txn) -> u8 {
     }
 }
 
+/// Returns the kind of a command with this sequence.
+pub(super) fn kind_of_sequence(txn: &Txn) -> u8 {
+    match txn.keeps_values() {
+        true => KEEPING_SEQUENCE,
+        false => SEQUENCE,
+    }
+}
+
 /// Returns the tag of an encoded command, or `None` if it has none.
 pub fn tag_of_command(data: &Bytes) -> Option<CommandTag> {
     if data.first() == Some(&SHARD_COMMAND) {
@@ -81,13 +92,14 @@ fn own_tag(data: &Bytes) -> Option<CommandTag> {
 pub fn is_txn(data: &[u8]) -> bool {
     matches!(
         data.first(),
-        Some(&TXN | &EXTENDED_TXN | &SELECTING_TXN | &SEQUENCE)
+        Some(&TXN | &EXTENDED_TXN | &SELECTING_TXN | &SEQUENCE | &KEEPING_SEQUENCE)
     )
 }
 
 /// Returns the number of revisions that an encoded command needs in a data shard.
 pub fn revisions_of_command(data: &Bytes) -> u16 {
-    let sequence = Some(data).filter(|data| data.first() == Some(&SEQUENCE));
+    let sequence =
+        Some(data).filter(|data| matches!(data.first(), Some(&SEQUENCE | &KEEPING_SEQUENCE)));
     match sequence.map(|data| Command::decode(data.clone())) {
         Some(Ok(Command {
             request: Request::Sequence(txn),

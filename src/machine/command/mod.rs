@@ -21,6 +21,7 @@
 //!           8: (lease u64 | remaining seconds varint)*   9: change of users   10: member varint | flags u8 (1: active)
 //!           12: revision varint   13: as 10, for corruption   14: txn with a selection
 //!           15: see `sharding/command`   16: txn that is a sequence   17: nothing, enables deadlines
+//!           18: as 16, with a put that keeps its value
 //! txn       compare* | success: op* | failure: op*
 //! compare   relation u8 | target u8 | key bytes | target 1 to 3: varint, 4: bytes, 5: lease u64 *
 //!           relation u8 | target u8 + 16 | keys | as above                           range *

@@ -3,7 +3,7 @@
 //! A front end that executes commands by itself replicates their effects in this way. Its commands share a commit even if they write
 //! the same key, and watches still see each of them.
 //!
-//! A sequence has the form of a transaction without a failure branch. Each operation is a *step*: a put with a value, the deletion of
+//! A sequence has the form of a transaction without a failure branch. Each operation is a *step*: a put, the deletion of
 //! one key, or an unconditional transaction of such writes.
 
 use std::{collections::BTreeMap, slice};
@@ -16,18 +16,13 @@ use super::{
     txn::Stop,
     write_batch::KeyWriter,
 };
-use crate::{
-    Bounds, KeyValue, Op, RangeEnd, Refusal, Txn,
-    lsm::{Db, ValuePart},
-    state::State,
-    types::Revision,
-};
+use crate::{Bounds, KeyValue, Op, RangeEnd, Refusal, Txn, lsm::Db, state::State, types::Revision};
 
 /// The most writes of a sequence. They are applied without a pause. All replicas must agree on it.
 pub const SEQUENCE_WRITES_MAX: usize = 1_024;
 
-/// A key, and its value and lease unless it is deleted.
-type KeyWrite<'a> = (&'a Bytes, Option<(&'a Bytes, i64)>);
+/// A key, and its value and lease unless it is deleted. Without a value it keeps the present one.
+type KeyWrite<'a> = (&'a Bytes, Option<(Option<&'a Bytes>, i64)>);
 
 /// Returns the writes of a step.
 fn writes_of(step: &Op) -> &[Op] {
@@ -40,10 +35,10 @@ fn writes_of(step: &Op) -> &[Op] {
 /// Returns the effect of an operation; `None` if a sequence cannot have it.
 fn effect_of(op: &Op) -> Option<KeyWrite<'_>> {
     match op {
-        Op::Put { key, value, .. } => Some((key, Some((value, 0)))),
+        Op::Put { key, value, .. } => Some((key, Some((Some(value), 0)))),
         Op::PutLeased {
             key, value, lease, ..
-        } => Some((key, Some((value.as_ref()?, (*lease)?)))),
+        } => Some((key, Some((value.as_ref(), (*lease)?)))),
         Op::Delete { keys, .. } if keys.end == RangeEnd::Single => Some((&keys.start, None)),
         _ => None,
     }
@@ -59,6 +54,12 @@ impl Txn {
             && (1..=writes().count()).contains(&self.success.len())
             && writes().count() <= SEQUENCE_WRITES_MAX
             && writes().all(|op| effect_of(op).is_some())
+    }
+
+    /// Returns true if a put of a sequence keeps its value.
+    pub(crate) fn keeps_values(&self) -> bool {
+        let mut writes = self.success.iter().flat_map(writes_of);
+        writes.any(|op| matches!(op, Op::PutLeased { value: None, .. }))
     }
 
     /// Returns the keys that a sequence writes or compares, in this order.
@@ -92,10 +93,17 @@ impl KeyWriter {
             let revision = state.revision + 1 + steps.len() as Revision;
             let mut changes = TxnOverlay::new();
             for (key, content) in writes_of(step).iter().filter_map(effect_of) {
-                let before = match keys.remove(key).or_else(|| self.latest(key).map(Some)) {
+                let keeps_value = matches!(content, Some((None, _)));
+                let latest = || self.latest(key).filter(|_| !keeps_value).map(Some);
+                let before = match keys.remove(key).or_else(latest) {
                     Some(known) => known,
-                    None => mvcc::read(db.into(), key, state.revision, ValuePart::Head).await?,
+                    None => {
+                        mvcc::read(db.into(), key, state.revision, mvcc::part(keeps_value)).await?
+                    }
                 };
+                if keeps_value && before.is_none() {
+                    return Err(Refusal::KeyNotFound(key.clone()).into());
+                }
                 if let Some((_, id)) = content.filter(|(_, id)| !state.leases.can_have_keys(*id)) {
                     return Err(Refusal::LeaseNotFound(id).into());
                 }
@@ -105,7 +113,7 @@ impl KeyWriter {
                     mod_revision: revision,
                     version: before.as_ref().map_or(1, |kv| kv.version + 1),
                     lease,
-                    value: value.clone(),
+                    value: mvcc::value_of_put(value, before.as_ref()),
                 });
                 keys.insert(key, to.clone());
                 let change = Change {

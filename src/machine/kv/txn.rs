@@ -267,11 +267,6 @@ impl TxnRun<'_> {
             return Err(Refusal::LeaseNotFound(id).into());
         }
         let lease_before = previous.as_ref().map_or(0, |kv| kv.lease);
-        let kept = || {
-            previous
-                .as_ref()
-                .map_or(Bytes::new(), |kv| kv.value.clone())
-        };
         let revision = self.revision_next();
         let kv = KeyValue {
             key: key.clone(),
@@ -279,7 +274,7 @@ impl TxnRun<'_> {
             mod_revision: revision,
             version: previous.as_ref().map_or(1, |kv| kv.version + 1),
             lease: lease.unwrap_or(lease_before),
-            value: value.cloned().unwrap_or_else(kept),
+            value: mvcc::value_of_put(value, previous.as_ref()),
         };
         self.change(key.clone(), Some(kv), lease_before)?;
         let previous = previous.filter(|_| want_previous);

@@ -46,6 +46,8 @@ pub(crate) struct KeyWriter {
     unyielded: usize,
     /// The origin of all values.
     pub source: ValueSource,
+    /// The size of the entries since the last revision.
+    pub entry_bytes: usize,
 }
 
 impl KeyWriter {
@@ -55,6 +57,7 @@ impl KeyWriter {
             latest: LatestKeys::new(),
             unyielded: 0,
             source: ValueSource::Transient,
+            entry_bytes: 0,
         }
     }
 
@@ -156,7 +159,8 @@ impl KeyWriter {
         changes: &TxnOverlay,
         revision: Revision,
     ) {
-        publisher.recent().add(changes, revision);
+        let entry_bytes = std::mem::take(&mut self.entry_bytes);
+        publisher.recent().add(changes, revision, entry_bytes);
         self.latest.update(changes);
         state.revision = revision;
         publisher.update(|view| view.revision = revision);

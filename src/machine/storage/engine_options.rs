@@ -29,6 +29,9 @@ pub(crate) fn use_formats(db: &Db, version: u32) {
             1,
         ));
     }
+    if version >= since::REPEATED_VALUES {
+        db.share_repeated_values();
+    }
 }
 
 /// Returns the options that follow from the limits of a node.

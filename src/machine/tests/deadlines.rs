@@ -92,3 +92,33 @@ fn only_a_lease_whose_id_repeats_its_duration_is_imported_as_a_deadline() {
     let mut leases = vec![exported[0], lease(Expiry::At(5).lease(), 60, 0)];
     assert!(ExportedLeases::take_from(&mut leases).is_empty());
 }
+
+#[test]
+fn a_sequence_keeps_the_stored_value_or_that_of_an_earlier_step() {
+    block_on(async {
+        let mut bench = with_deadlines().await;
+        let renew = |key| leases::leased(key, None, Some(Expiry::After(9).lease()));
+        let sequence = |steps| Request::Sequence(always(steps));
+        bench.ops(vec![put("a", "1")]).await;
+        let too_early = Refusal::VersionTooLow {
+            needed: 5,
+            version: 4,
+        };
+        assert_eq!(
+            bench.request(sequence(vec![renew("a")])).await,
+            Err(too_early)
+        );
+        bench.machine.state.version = since::REPEATED_VALUES;
+        let before = bench.machine.revision();
+        let refused = bench
+            .request(sequence(vec![delete(single("a")), renew("a")]))
+            .await;
+        assert_eq!(refused, Err(Refusal::KeyNotFound(bytes("a"))));
+        let steps = vec![renew("a"), put("a", "2"), renew("a")];
+        bench.request(sequence(steps)).await.unwrap();
+        for (step, value) in [(1, "1"), (3, "2")] {
+            let kv = bench.get("a", before + step).await.unwrap();
+            assert_eq!((kv.value, kv.lease < 0), (bytes(value), true));
+        }
+    });
+}

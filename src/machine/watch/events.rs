@@ -66,8 +66,6 @@ struct Recent {
     events: usize,
     /// The memory that they hold, in bytes.
     bytes: usize,
-    /// The size of the entries since the last revision.
-    entry_bytes: usize,
     /// The largest size of the changes in bytes.
     bytes_max: usize,
     /// All changes after this revision are there.
@@ -131,21 +129,16 @@ impl RecentEvents {
         recent.trim(RECENT_MAX);
     }
 
-    /// Counts an entry that is about to be applied.
-    pub fn count_entry(&self, bytes: usize) {
-        self.recent.write().entry_bytes += bytes;
-    }
-
-    /// Adds the changes of the next revision, and wakes the watches that they concern.
-    pub fn add(&self, changes: &TxnOverlay, revision: Revision) {
+    /// Adds the changes of the next revision, which may keep entries of this size alive. Wakes the watches that they concern.
+    pub fn add(&self, changes: &TxnOverlay, revision: Revision, entry_bytes: usize) {
         let events_max = rare::bound("recent changes", RECENT_MAX, 1);
         if changes.len() > events_max {
             self.forget(revision);
         } else {
             let added = RevisionEvents::new(changes, revision);
-            let mut recent = self.recent.write();
-            let entry_bytes = std::mem::take(&mut recent.entry_bytes);
-            recent.add(added.holding(entry_bytes), events_max);
+            self.recent
+                .write()
+                .add(added.holding(entry_bytes), events_max);
         }
         self.dispatcher.dispatch(changes, revision);
     }

@@ -270,6 +270,7 @@ impl<'a> UnitEvaluator<'a> {
             caller: context.caller.clone(),
             default_database: server.settings.database.clone(),
             has_deadlines,
+            can_keep_values: gateway.can_keep_values(),
             log_time_ms: gateway.log_time_ms(),
             wall_ms: gateway.wall_ms(),
             key_bytes_max: gateway.limits().key_bytes_max,

@@ -223,18 +223,61 @@ fn an_export_turns_a_deadline_into_a_lease_and_an_import_turns_it_back() {
     assert_session_is_restored("resp-exported", &etcd.address);
 }
 
+/// Starts a node on the directory in an archive of `tests/data`.
+fn start_on_sample(name: &str) -> (Cluster, Redis) {
+    let sample = format!("{}/tests/data/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+    let mut cluster = Cluster::reserve(&format!("resp-sample-{name}"), 1).serving_redis();
+    let unpack = "tar -xzf \"$0\" && mv data \"$1\"";
+    let mut shell = Command::new("sh");
+    shell.args(["-c", unpack, &sample]).arg(cluster.data_dir(0));
+    run(shell.current_dir(cluster.dir()));
+    cluster.restart(0);
+    let redis = connect(&cluster, 0);
+    (cluster, redis)
+}
+
 /// The sample has metadata of format 7, and sequences and the entry that enables deadlines in its log.
 #[test]
 fn a_node_starts_on_the_sample_with_deadlines() {
-    let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/deadlines.tar.gz");
-    let mut cluster = Cluster::reserve("resp-sample", 1).serving_redis();
-    let unpack = "tar -xzf \"$0\" && mv data \"$1\"";
-    let mut shell = Command::new("sh");
-    shell.args(["-c", unpack, sample]).arg(cluster.data_dir(0));
-    run(shell.current_dir(cluster.dir()));
-    cluster.restart(0);
-    let mut redis = connect(&cluster, 0);
+    let (_cluster, mut redis) = start_on_sample("deadlines");
     assert_session(&mut redis);
     assert_eq!(redis.number("GET|hits"), 3);
     assert!((500..=600).contains(&redis.number("TTL|hits")));
+}
+
+/// The sample has a table of version 5, and sequences that keep a value in its log.
+#[test]
+fn a_node_starts_on_the_sample_with_repeated_values() {
+    let (cluster, mut redis) = start_on_sample("repeated-values");
+    assert!((500..=600).contains(&redis.number("TTL|session")));
+    for revision in 2..=11 {
+        let value = sicli(&cluster, &format!("get session --revision {revision}"));
+        assert_eq!(value.trim(), "0123456789".repeat(500));
+    }
+}
+
+#[test]
+fn renewals_do_not_store_a_value_again() {
+    let (mut cluster, mut redis) = start("resp-renewals", 1, &["--limit=memtable_bytes=1MiB"]);
+    let mut rng = sisyphus::rng::Rng::new(1);
+    let value = String::from_iter((0..20_000).map(|_| char::from(rng.between(48, 122) as u8)));
+    redis.expect(&format!("SET|session|{value}"), "+OK");
+    for is_split in [false, true] {
+        if is_split {
+            sicli(&cluster, "shard split 2 --confirm");
+        }
+        for _ in 0..50 {
+            redis.send(&["EXPIRE|session|3600"; 50]);
+            (0..50).for_each(|_| assert_eq!(redis.reply(), ":1"));
+        }
+    }
+    cluster.kill(0);
+    let used = run(Command::new("du").arg("-sm").arg(cluster.data_dir(0)));
+    let mebibytes: u64 = used.split_whitespace().next().unwrap().parse().unwrap();
+    assert!(mebibytes < 20, "all versions together have 95 MiB: {used}");
+    cluster.restart(0);
+    assert_eq!(
+        connect(&cluster, 0).succeed("GET|session"),
+        format!("${value}")
+    );
 }

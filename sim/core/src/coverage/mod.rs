@@ -20,7 +20,7 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 124] = [
+pub const PROBES: [&str; 125] = [
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
@@ -69,6 +69,7 @@ pub const PROBES: [&str; 124] = [
     "the leader of a forwarded request was deposed",
     "the log was opened again after the disk had been full",
     "two nodes were leader at the same time",
+    "a table has a repeated value",
     "a table has a value block",
     "a compaction left a value in its file",
     "a sparse value file was chosen to be emptied",

@@ -227,7 +227,10 @@ impl StoreMoment<'_> {
     fn change_of(self, op: &Op, revision: Revision) -> Option<(Bytes, Option<KeyValue>)> {
         let (key, value) = match op {
             Op::Put { key, value, .. } => (key, Some(value)),
-            Op::PutLeased { key, value, .. } => (key, value.as_ref()),
+            Op::PutLeased { key, value, .. } => {
+                let kept = self.store.get(key, revision - 1).map(|kv| &kv.value);
+                (key, value.as_ref().or(kept))
+            }
             Op::Delete { keys, .. } => (&keys.start, None),
             _ => return None,
         };

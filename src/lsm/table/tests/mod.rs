@@ -61,7 +61,7 @@ async fn build_separating(
     let mut builder = builder.separate_values(bytes_min);
     for ((key, seq), value) in versions {
         let (seq, value) = (seq.0, value.as_deref());
-        builder.add(KeyVersion { key, seq, value });
+        builder.add(KeyVersion { key, seq, value }, &[]);
         builder.drain().await.expect("a write");
     }
     let info = builder.finish().await.expect("a table");

@@ -23,7 +23,7 @@ async fn copies(count: u64, options: &Options) -> (MemDisk, Vec<Table>) {
         let mut builder = TableBuilder::new(id, file.expect("a file"), 0, options);
         for ((key, seq), value) in &many(50) {
             let (seq, value) = (seq.0, value.as_deref());
-            builder.add(KeyVersion { key, seq, value });
+            builder.add(KeyVersion { key, seq, value }, &[]);
         }
         let info = builder.finish().await.expect("a table");
         tables.push(Table::new(Arc::clone(&access), info));

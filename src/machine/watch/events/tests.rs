@@ -33,8 +33,8 @@ fn a_gap_begins_behind_merged_revisions_without_changes() {
 fn a_page_has_whole_revisions_in_the_order_of_their_operations() {
     let recent = RecentEvents::new(16 << 20);
     recent.reset(1);
-    recent.add(&deletions(&["b", "a"]), 2);
-    recent.add(&deletions(&["c"]), 3);
+    recent.add(&deletions(&["b", "a"]), 2, 0);
+    recent.add(&deletions(&["c"]), 3, 0);
     let page = recent.read(&KeyRange::all(), 2, 3, 1).unwrap();
     let keys: Vec<&[u8]> = page.events.iter().map(|event| &event.key[..]).collect();
     assert_eq!((keys, page.through), (vec![&b"b"[..], b"a"], 2));
@@ -56,7 +56,7 @@ fn a_page_has_whole_revisions_in_the_order_of_their_operations() {
 fn the_oldest_revisions_make_room() {
     let recent = RecentEvents::new(16 << 20);
     for revision in 1..=RECENT_MAX as u64 + 1 {
-        recent.add(&deletions(&["a"]), revision);
+        recent.add(&deletions(&["a"]), revision, 0);
     }
     assert_eq!(recent.read(&KeyRange::all(), 1, 2, 1), None);
     assert!(recent.read(&KeyRange::all(), 2, 2, 1).is_some());
@@ -72,8 +72,11 @@ fn small_changes_keep_no_more_large_entries_alive_than_fit_into_the_memory() {
             to: None,
             lease_before: 0,
         };
-        shard.count_entry(entry.len());
-        shard.add(&TxnOverlay::from([(entry.slice(..1), deletion)]), revision);
+        shard.add(
+            &TxnOverlay::from([(entry.slice(..1), deletion)]),
+            revision,
+            entry.len(),
+        );
         merged.merge([&shard].into_iter(), revision - 1, revision);
     }
     assert_eq!(entries.iter().filter(|it| !it.is_unique()).count(), 10);

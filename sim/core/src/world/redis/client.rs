@@ -105,6 +105,7 @@ impl StringClient {
             15 => self.look_at_overdue().await,
             16 => self.kill_scripts().await,
             17 | 18 => self.use_shared_key().await,
+            19 => self.renew_deadlines().await,
             _ => self.look_at_expiring().await,
         }
     }

@@ -139,7 +139,22 @@ const DATABASES: RedisErrand = &[
     ("SLOWSCAN|@*", "[@a @b @c]"),
 ];
 
+/// Changes of the deadline of a value that is large enough to be stored only once, between changes of its last byte.
+const RENEWALS: RedisErrand = &[
+    ("SETRANGE|@a|599|x", "600"),
+    ("EXPIRE|@a|9000;EXPIRE|@a|8000", "1"),
+    ("SETRANGE|@a|599|y;EXPIRE|@a|9000;SETRANGE|@a|599|x", "600"),
+    ("GETRANGE|@a|599|-1", "x"),
+    ("SETRANGE|@a|599|z;PERSIST|@a", "1"),
+    ("GETRANGE|@a|599|-1", "z"),
+];
+
 impl StringClient {
+    /// Runs [`RENEWALS`].
+    pub(super) async fn renew_deadlines(&mut self) -> OracleResult {
+        self.run_steps(RENEWALS, &self.own_prefix()).await.map(drop)
+    }
+
     /// Runs any errand.
     pub(super) async fn run_errand(&mut self) -> OracleResult {
         let prefix = self.own_prefix();
