@@ -6,9 +6,13 @@
 //! Every key has one bucket, which it takes from the key that was there before. So the index has a
 //! fixed size, and colliding keys cost no more than a search.
 //!
+//! A bucket also has a Bloom filter of all its keys. So a lookup of an absent key, as before most writes
+//! to a large store, seldom needs a search.
+//!
 //! # Invariants
 //! 1. Between two insertions, the record of a bucket is the newest version of its key.
 //! 2. Readers trust the record alone. The hash only saves them from reading one of another key.
+//! 3. A key is in its filter before a reader can reach its first version.
 
 #![allow(unsafe_code, reason = "points to records of the skip list")]
 #![deny(clippy::undocumented_unsafe_blocks)]
@@ -28,6 +32,7 @@ pub(crate) struct HashIndex {
 
 #[derive(Default)]
 struct Bucket {
+    filter: AtomicUsize,
     hash: AtomicUsize,
     record: AtomicPtr<VersionRecord>,
     /// The node into whose leaf the record was inserted. For the writer only.
@@ -59,6 +64,26 @@ impl HashIndex {
 }
 
 impl KeyBucket<'_> {
+    /// Adds the key to the filter. For the writer only.
+    pub(crate) fn add_to_filter(&self) {
+        let filter = &self.bucket.filter;
+        filter.store(
+            filter.load(Ordering::Relaxed) | self.filter_bits(),
+            Ordering::Relaxed,
+        );
+    }
+
+    /// True if the list certainly has no version of the key.
+    pub(crate) fn is_absent(&self) -> bool {
+        self.filter_bits() & !self.bucket.filter.load(Ordering::Relaxed) != 0
+    }
+
+    /// Two bits, by the part of the hash that does not select the bucket.
+    fn filter_bits(&self) -> usize {
+        let bit = |shift: u32| 1_usize.rotate_left(self.hash as u32 >> shift);
+        bit(20) | bit(26)
+    }
+
     /// Returns the newest version of the key; `None` if the list must be searched.
     pub(crate) fn newest(&self) -> Option<NonNull<VersionRecord>> {
         if self.bucket.hash.load(Ordering::Relaxed) != self.hash {

@@ -45,7 +45,7 @@ const CHUNK_BYTES_MIN: usize = 4 << 10;
 /// The largest chunk, in bytes: a huge page.
 const CHUNK_BYTES_MAX: usize = 2 << 20;
 
-/// The hash index has a bucket for so many bytes of a chunk. It takes 1 % of a full memtable.
+/// The hash index has a bucket for so many bytes of a chunk. It takes under 2 % of a full memtable.
 const CHUNK_BYTES_PER_BUCKET: usize = 64;
 
 /// A memtable, as its readers share it.

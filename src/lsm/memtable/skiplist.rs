@@ -71,7 +71,11 @@ impl SkipList {
     pub(crate) fn get(&self, key: &[u8], seq: Seq) -> Option<(KeyVersion<'_>, &[u8])> {
         // SAFETY: the records belong to the list, which `self` keeps alive.
         let read = |record| unsafe { (record::entry(record), record::shared_tail(record)) };
-        let newest = self.list.index.bucket(key).newest().map(read);
+        let bucket = self.list.index.bucket(key);
+        if bucket.is_absent() {
+            return None;
+        }
+        let newest = bucket.newest().map(read);
         newest.filter(|(entry, _)| entry.seq <= seq).or_else(|| {
             let next = self.list.seek(&SeekTarget::new(key, seq)).record();
             next.map(read).filter(|(entry, _)| entry.key == key)

@@ -90,14 +90,15 @@ impl SkipListWriter {
     /// earlier version with the same key and number. Panics if the key has a newer version.
     pub(crate) fn insert(&mut self, entry: KeyVersion<'_>, tail: ValueTail<'_>) -> usize {
         let target = SeekTarget::new(entry.key, entry.seq);
-        let (record, bytes) = self.new_record(entry, tail);
+        let list = Arc::clone(&self.list);
+        let bucket = list.index.bucket(entry.key);
+        bucket.add_to_filter();
+        let (record, bytes) = self.new_record(entry, tail, &bucket);
         if let Some(place) = self.place_at_end(&target) {
             // The key is new, so no bucket has it. Ascending keys would only displace others.
             assert_is_newest(place, &target, entry.key);
             return bytes + self.insert_at(self.last, place, record, &target).1;
         }
-        let list = Arc::clone(&self.list);
-        let bucket = list.index.bucket(entry.key);
         let (node, place) = self
             .place_of_overwrite(&bucket, entry.seq)
             .unwrap_or_else(|| {
@@ -121,12 +122,12 @@ impl SkipListWriter {
         &mut self,
         entry: KeyVersion<'_>,
         tail: ValueTail<'_>,
+        bucket: &KeyBucket<'_>,
     ) -> (NonNull<VersionRecord>, usize) {
         let repeated = match tail {
             ValueTail::Repeatable(tail) => {
-                let previous = self.list.index.bucket(entry.key).newest();
                 // SAFETY: the list keeps its records alive.
-                let previous = previous.map(|it| unsafe { record::shared_tail(it) });
+                let previous = bucket.newest().map(|it| unsafe { record::shared_tail(it) });
                 previous.filter(|previous| *previous == &tail[..])
             }
             _ => None,
