@@ -100,6 +100,40 @@ impl MergeIter {
         Ok(())
     }
 
+    /// Moves forwards at least once, and further while `passes` accepts the versions. It gets those of the current source that
+    /// precede `end` and the keys of all other sources, so that no step needs the heap.
+    pub(crate) async fn advance_while(
+        &mut self,
+        end: Option<&[u8]>,
+        mut passes: impl FnMut(KeyVersion<'_>) -> bool,
+    ) -> Result<()> {
+        let children = 1..self.heap.len().min(3);
+        let (source, other) = match children.min_by(|a, b| self.compare(*a, *b)) {
+            Some(second) => {
+                let both = self
+                    .sources
+                    .get_disjoint_mut([self.heap[0], self.heap[second]]);
+                let [first, second] = both.expect("a source is in the heap once");
+                (first, second.version().map(|(key, _)| key))
+            }
+            None => (&mut self.sources[self.heap[0]], None),
+        };
+        let end = end.into_iter().chain(other).min();
+        loop {
+            if !source.step()? {
+                Box::pin(source.cross()).await?;
+            }
+            let entry = source
+                .entry()
+                .filter(|entry| end.is_none_or(|end| entry.key < end));
+            if !entry.is_some_and(&mut passes) {
+                break;
+            }
+        }
+        self.restore_heap();
+        Ok(())
+    }
+
     /// Orders the heap after the source on top has moved.
     fn restore_heap(&mut self) {
         if self.sources[self.heap[0]].version().is_none() {

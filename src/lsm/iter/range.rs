@@ -14,7 +14,7 @@ use crate::{
     env::{rare, task::yield_now},
     lsm::{
         error::{LsmError, Result},
-        key_version::{Seq, ValuePart},
+        key_version::{KeyVersion, Seq, ValuePart},
         table::Caching,
         version::is_beyond,
     },
@@ -234,6 +234,12 @@ impl Range {
             } else {
                 count_hidden(&mut self.hidden).await;
             }
+            if keys + 1 < keys_max && tombstones.is_empty() {
+                let shown = (self.at, self.filter.as_ref());
+                keys +=
+                    pass_plain_keys(merge, &mut self.key, end, shown, keys_max - keys - 1).await?;
+                skipped = 1;
+            }
         }
         Ok(keys)
     }
@@ -272,6 +278,33 @@ impl Range {
         }
         Ok(None)
     }
+}
+
+/// Leaves the version of the key `last`, and passes up to `keys_max` further keys while they are in the same source, and have one
+/// version each, which a reader at `at` sees. Returns their number.
+async fn pass_plain_keys(
+    merge: &mut MergeIter,
+    last: &mut Vec<u8>,
+    end: Bound<&[u8]>,
+    (at, filter): (Seq, Option<&KeyFilter>),
+    keys_max: u64,
+) -> Result<u64> {
+    let end = match end {
+        Bound::Included(end) | Bound::Excluded(end) => Some(end),
+        Bound::Unbounded => None,
+    };
+    let mut keys = 0;
+    let passes = |entry: KeyVersion<'_>| {
+        let is_visible = entry.value.is_some() && entry.seq <= at && last != entry.key;
+        let counts = is_visible && keys < keys_max && filter.is_none_or(|it| it(entry.key));
+        if counts {
+            entry.key.clone_into(last);
+            keys += 1;
+        }
+        counts
+    };
+    merge.advance_while(end, passes).await?;
+    Ok(keys)
 }
 
 /// Counts an invisible version, and yields now and then.

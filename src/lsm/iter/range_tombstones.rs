@@ -61,7 +61,7 @@ impl RangeTombstoneIter {
     }
 
     /// True if no source has range tombstones.
-    fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.memory.is_empty() && self.runs.is_empty()
     }
 

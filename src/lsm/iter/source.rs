@@ -41,6 +41,7 @@ pub(crate) struct RunCursor {
 
 impl MergeSource {
     /// The version under the cursor; `None` at the end. It may have a reference, or only the first piece, in place of its value.
+    #[inline(always)]
     pub(crate) fn entry(&self) -> Option<KeyVersion<'_>> {
         match self {
             MergeSource::Memory(cursor) | MergeSource::MemoryBack(cursor) => cursor.entry(),
@@ -101,6 +102,7 @@ impl MergeSource {
 
     /// Moves to the next version in its direction if nothing has to be read for that. False if it
     /// did not move: [`Self::cross`] must follow.
+    #[inline]
     pub(crate) fn step(&mut self) -> Result<bool> {
         match self {
             MergeSource::Memory(cursor) => cursor.advance(),

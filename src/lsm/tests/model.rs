@@ -138,6 +138,12 @@ pub async fn assert_agrees(db: &Db, model: &Model, at: Seq) {
     let mut back = seen_back(db, everything, at).await.expect("a range");
     back.reverse();
     assert_eq!(back, expected, "backwards at {at}");
+    let mut range = db.range(everything, at);
+    for chunk in expected.chunks(6) {
+        assert_eq!(range.skip(5).await.unwrap() as usize, chunk.len().min(5));
+        let next = range.next().await.unwrap().map(|(key, _)| key.to_vec());
+        assert_eq!(next.as_ref(), chunk.get(5).map(|it| &it.0), "at {at}");
+    }
     let keys = model.versions.keys().map(|(key, _)| key.as_slice());
     for key in keys.chain([&b"absent"[..]]) {
         let found = db.get(key, at).await.expect("a read");

@@ -188,6 +188,7 @@ impl Block {
     }
 
     /// Parses the entry at `offset`, which follows a key of `key_length` bytes.
+    #[inline(always)]
     fn placed(&self, offset: usize, key_length: usize) -> Result<EntryLayout, DecodeError> {
         let placed = self.split_placed(offset);
         placed
@@ -198,6 +199,7 @@ impl Block {
             })
     }
 
+    #[inline(always)]
     fn split_placed(&self, offset: usize) -> Option<EntryLayout> {
         let entries = &self.bytes[..self.entries_end];
         let input = entries.get(offset..)?;
@@ -248,6 +250,10 @@ fn split_length(input: &[u8]) -> Option<(usize, &[u8])> {
 
 /// Splits off the tag of an entry, without [`REFERENCE_TAG`], and whether it had that.
 fn split_tag(input: &[u8]) -> Option<(usize, bool, &[u8])> {
+    // Most references are shorter than 127 bytes.
+    if let [first @ 0x81..=0xff, 0x80, 0x80, 0x80, 0x10, rest @ ..] = input {
+        return Some((usize::from(first & 0x7f), true, rest));
+    }
     if let Some((tag, input)) = split_length(input) {
         return Some((tag, false, input));
     }
