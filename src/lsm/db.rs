@@ -212,7 +212,7 @@ impl Db {
         }
     }
 
-    /// True if a recent read has missed the cache.
+    /// True if a recent read has waited for the device.
     pub fn wants_prefetch(&self) -> bool {
         !self.state.files.access().prefetches.is_empty()
     }

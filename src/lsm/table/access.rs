@@ -11,6 +11,7 @@ use super::{
     compression::Expander,
     handles::Handles,
     prefetch::PrefetchBudget,
+    reader::BlockKind,
 };
 use crate::{
     env::{Disk, File},
@@ -151,9 +152,13 @@ impl TableAccess {
         found
     }
 
-    /// Adds a block that was read to the cache.
-    pub(super) fn cache(&self, id: u64, offset: u64, block: &Block) {
-        (self.pools.cache).insert(((self.database, id), offset), block);
+    /// Adds a block that was read to the cache. A value block must have been read before: many are read only for the event that
+    /// makes them obsolete.
+    pub(super) fn cache(&self, id: u64, offset: u64, kind: BlockKind, block: &Block) {
+        let key = ((self.database, id), offset);
+        if matches!(kind, BlockKind::Data) || self.pools.cache.is_repeated_miss(key) {
+            self.pools.cache.insert(key, block);
+        }
     }
 
     /// Closes the files of tables that are about to be removed, and removes their blocks from the

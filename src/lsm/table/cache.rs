@@ -1,6 +1,9 @@
 //! The cache of blocks.
 
-use std::hash::{BuildHasher, Hasher};
+use std::{
+    hash::{BuildHasher, Hasher},
+    sync::atomic::{AtomicU64, Ordering},
+};
 
 use quick_cache::{
     OptionsBuilder, Weighter,
@@ -15,6 +18,9 @@ const SHARDS: usize = 16;
 
 /// The memory of a cached block beside its payload, in bytes.
 const ENTRY_BYTES: u64 = 96;
+
+/// One miss is remembered for so many blocks that fit into the cache.
+const BLOCKS_PER_MISS: usize = 4;
 
 /// The use of the cache by a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +42,8 @@ pub(crate) enum Caching {
 /// others need it.
 pub(super) struct BlockCache {
     blocks: Option<Cache<BlockKey, Block, ByBytes, Spread, Lifecycle>>,
+    /// The hashes of recent misses, each in the one place that it selects (a doorkeeper; Einziger and others, "TinyLFU", 2017).
+    misses: Box<[AtomicU64]>,
 }
 
 /// A file, and the offset of a block in it.
@@ -54,10 +62,11 @@ struct Spread(u64);
 impl BlockCache {
     /// An empty cache for this many bytes of blocks, which usually have `block_bytes`.
     pub(super) fn new(bytes: usize, block_bytes: usize) -> Self {
+        let capacity = bytes / block_bytes.max(1) + 1;
         let mut options = OptionsBuilder::new();
         options
             .shards(SHARDS)
-            .estimated_items_capacity(bytes / block_bytes.max(1) + 1)
+            .estimated_items_capacity(capacity)
             .weight_capacity(bytes as u64);
         let options = options.build().expect("both capacities are given");
         let cache = || {
@@ -66,6 +75,9 @@ impl BlockCache {
         };
         BlockCache {
             blocks: (bytes > 0).then(cache),
+            misses: (0..capacity.div_ceil(BLOCKS_PER_MISS))
+                .map(|_| AtomicU64::new(0))
+                .collect(),
         }
     }
 
@@ -75,6 +87,12 @@ impl BlockCache {
             Caching::Fill => self.blocks.as_ref()?.get(&key),
             Caching::Pass => self.blocks.as_ref()?.peek(&key),
         }
+    }
+
+    /// Records that a block was missing. Returns true if it was so a short while ago, too.
+    pub(super) fn is_repeated_miss(&self, key: BlockKey) -> bool {
+        let hash = Spread::default().hash_one(key);
+        self.misses[hash as usize % self.misses.len()].swap(hash, Ordering::Relaxed) == hash
     }
 
     /// Adds a block that was read.

@@ -3,23 +3,34 @@
 //! Reads that the page cache cannot answer would otherwise wait for the device one after another.
 //! A prefetch uses only what is in memory, and changes neither the cache nor the open files.
 
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::{
+    future::poll_fn,
+    pin::Pin,
+    sync::atomic::{AtomicU32, Ordering::Relaxed},
+};
 
 use super::{cache::Caching, reader::Table};
 use crate::lsm::key_version::SEQ_MAX;
 
-/// The most keys that are prefetched after a read has missed the cache.
-const KEYS_MAX: u32 = 1024;
+/// The most keys that are prefetched after a read has waited for the device.
+const KEYS_MAX: u32 = 4096;
 
-/// The number of keys that may be prefetched. It runs out while reads find everything in memory,
-/// where a prefetch would only repeat their search.
+/// The number of keys that may be prefetched. It runs out while reads find everything in the block cache
+/// or the page cache, where a prefetch would only repeat their search.
 #[derive(Default)]
 pub(crate) struct PrefetchBudget(AtomicU32);
 
 impl PrefetchBudget {
-    /// Records that a read has missed the cache.
-    pub(super) fn refill(&self) {
-        self.0.store(KEYS_MAX, Relaxed);
+    /// Awaits a read. If that has to wait, further keys may be prefetched.
+    pub(super) async fn observe<T>(&self, mut read: Pin<Box<impl Future<Output = T>>>) -> T {
+        poll_fn(|cx| {
+            let polled = read.as_mut().poll(cx);
+            if polled.is_pending() {
+                self.0.store(KEYS_MAX, Relaxed);
+            }
+            polled
+        })
+        .await
     }
 
     /// True if no key may be prefetched.

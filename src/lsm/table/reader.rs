@@ -256,11 +256,12 @@ impl Table {
         }
         // Boxed, as every wait for a disk: it would enlarge the futures of all callers, though most
         // blocks are in the cache.
-        let block = Box::pin(self.read_block(handle, kind)).await?;
-        if caching == Caching::Fill {
-            self.access.cache(id, handle.offset, &block);
-            self.access.prefetches.refill();
+        let read = Box::pin(self.read_block(handle, kind));
+        if caching == Caching::Pass {
+            return read.await;
         }
+        let block = self.access.prefetches.observe(read).await?;
+        self.access.cache(id, handle.offset, kind, &block);
         Ok(block)
     }
 

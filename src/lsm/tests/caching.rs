@@ -96,3 +96,18 @@ fn compactions_and_snapshots_leave_no_blocks_in_the_cache_and_long_ranges_few() 
         }
     });
 }
+
+#[test]
+fn a_value_block_is_cached_at_its_second_read() {
+    block_on(async {
+        let db = open(&MemDisk::new()).await;
+        db.separate_values(20);
+        db.write_joined(b"key", 1, Some([&[7; 5_000], &[]]));
+        db.freeze(metadata(1)).await.unwrap();
+        db.settle().await.unwrap();
+        for is_cached in [false, true] {
+            db.get(b"key", 1).await.unwrap().unwrap();
+            assert_eq!(db.stats().cache_bytes > 5_000, is_cached);
+        }
+    });
+}
