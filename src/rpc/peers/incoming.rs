@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::{
@@ -91,7 +92,7 @@ impl PeerService {
             (accepted.hear()).map_err(|rejected| reject(&hello, signer, rejected))?;
             for frame in batch.envelopes {
                 traffic.received(frame.len());
-                self.inbound.deliver(accepted.from(), frame);
+                self.inbound.deliver(accepted.from(), detach(frame));
             }
         }
     }
@@ -152,6 +153,16 @@ impl PeerService {
     fn refuse(&self, hello: &Hello, code: Code, reason: String) -> Status {
         self.directory.log_rejection(hello.from, &reason);
         Status::new(code, reason)
+    }
+}
+
+/// Moves a frame out of its stream's buffer, which the entries in it would keep alive. Tonic makes that buffer larger than a message
+/// by the part that arrives first, so twice as large as a short one. If nothing keeps the buffer, tonic reuses it, and saves a copy.
+fn detach(frame: Bytes) -> Bytes {
+    const COPIED_BYTES_MAX: usize = 1 << 20;
+    match frame.len() <= COPIED_BYTES_MAX {
+        true => Bytes::copy_from_slice(&frame),
+        false => frame,
     }
 }
 
