@@ -78,6 +78,8 @@ pub mod since {
     pub const MEMBER_MARKER: u32 = 5;
     /// A sequence can keep the value of a key, and tables store a repeated value once.
     pub const REPEATED_VALUES: u32 = 5;
+    /// The hash chain takes a long entry in several lanes.
+    pub const HASH_LANES: u32 = 5;
 }
 
 /// Returns the newest cluster version that these members permit.

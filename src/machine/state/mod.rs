@@ -30,6 +30,7 @@ use crate::{
     lease::leases::Leases,
     raft::Membership,
     sharding::ShardRole,
+    since,
     state::{origin::Origin, revision_times::RevisionTimes, session::Sessions},
     types::{LogPosition, NodeId, Revision},
 };
@@ -115,7 +116,11 @@ impl State {
         // The outcome is in the chain because the log alone is what Raft agrees on already: a
         // replica whose *store* differs shows itself with the first answer that depends on it.
         let hash = mix(mix(mix(self.hash, at.term), at.index), log_time_ms);
-        self.hash = mix_bytes(mix_bytes(hash, data), outcome);
+        let hash = match self.version >= since::HASH_LANES && data.len() >= LANES_BYTES_MIN {
+            true => mix_in_lanes(hash, data),
+            false => mix_bytes(hash, data),
+        };
+        self.hash = mix_bytes(hash, outcome);
     }
 
     /// Continues at a later position and revision, as if entries without effect had led there. Older revisions are
@@ -189,9 +194,38 @@ pub(crate) fn mix_bytes(hash: u64, bytes: &[u8]) -> u64 {
     mix(hash, u64::from_le_bytes(last))
 }
 
+/// The size from which on an entry is hashed in lanes, in bytes.
+const LANES_BYTES_MIN: usize = 1 << 10;
+
+/// Does the same in four chains, whose multiplications the processor overlaps.
+fn mix_in_lanes(hash: u64, bytes: &[u8]) -> u64 {
+    let mut lanes = [0; 4];
+    let (stripes, rest) = bytes.as_chunks::<32>();
+    for stripe in stripes {
+        for (lane, word) in lanes.iter_mut().zip(stripe.as_chunks().0) {
+            *lane = mix(*lane, u64::from_le_bytes(*word));
+        }
+    }
+    mix_bytes(lanes.into_iter().fold(hash, mix), rest)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_hash_of_a_long_entry_is_frozen_for_each_cluster_version() {
+        let data = Vec::from_iter((0..=250).cycle().take(2_000));
+        for (version, expected) in [(4, 0xd3c1_fc78_1e31_20e2), (5, 0x9568_8d19_b72f_42e0)] {
+            let mut state = State {
+                version,
+                hash: 0,
+                ..State::default()
+            };
+            state.advance(LogPosition { term: 1, index: 1 }, 0, &data, b"done");
+            assert_eq!(state.hash, expected);
+        }
+    }
 
     fn hash_of(entries: &[(u64, &[u8], &[u8])]) -> u64 {
         let mut state = State::default();
