@@ -175,7 +175,9 @@ async fn merge_part(
             if db.write_stall.is_on() {
                 yielder.ignore_rate();
             } else if !work.reclaims() {
-                work.pool.keep_pace(yielder.bytes(), &work.clock).await;
+                work.pool
+                    .keep_pace(WorkKind::OtherCompaction, yielder.bytes(), &work.clock)
+                    .await;
             }
             yielder.turn().await;
         }

@@ -81,7 +81,6 @@ async fn write(db: &DbState, frozen: &FrozenMemtable) -> Result<Vec<Arc<LiveTabl
     let mut writer = TableWriter::new(Arc::clone(&db.files), 0, usize::MAX);
     writer.add_range_tombstones(gc.tombstones());
     let mut cursor = frozen.memtable.first();
-    // No rate limit: writers wait for flushes.
     let mut yielder = Yielder::new(None);
     while let Some(entry) = cursor.entry() {
         let tail = cursor.shared_tail();
@@ -91,10 +90,26 @@ async fn write(db: &DbState, frozen: &FrozenMemtable) -> Result<Vec<Arc<LiveTabl
         }
         cursor.advance();
         if is_due {
+            if may_take_time(db, frozen) {
+                db.work
+                    .pool
+                    .keep_pace(WorkKind::Flush, yielder.bytes(), &db.work.clock)
+                    .await;
+            }
             yielder.turn().await;
         }
     }
     writer.finish().await
+}
+
+/// True if nobody is likely to wait for a flush. A memtable that is not full was frozen for somebody's sake.
+fn may_take_time(db: &DbState, frozen: &FrozenMemtable) -> bool {
+    let current = db.versions.load();
+    let full_bytes = db.versions.memtable_bytes();
+    frozen.memtable.bytes() >= full_bytes
+        && current.frozen.len() == 1
+        && current.active.bytes() < full_bytes / 2
+        && !db.work.reclaims()
 }
 
 /// Claims the last level for a table of the expiring keyspace. `None` if the table belongs into

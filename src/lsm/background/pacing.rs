@@ -1,8 +1,9 @@
-//! The pace of compactions, which follows that of the writers.
+//! The pace of flushes and compactions, which follows that of the writers.
 //!
 //! A compaction at full speed fills the disk's queue, and the syncs of a log on the same disk wait behind it. So beside
 //! writers, compactions do only as much as is needed to keep up with them. Without writers they run at full speed
 //! (Balmau et al., "SILK: Preventing Latency Spikes in Log-Structured Merge Key-Value Stores", 2019).
+//! The same holds for flushes, which all replicas begin at the same entry.
 
 use std::time::Duration;
 
@@ -14,14 +15,18 @@ use crate::env::{Clock, TokenBucket, rare};
 const WINDOW_US: u64 = 100_000;
 
 /// Compactions may process this multiple of what writers write. It is above the usual write amplification.
-const WRITE_FACTOR: u64 = 32;
+pub(super) const COMPACTION_FACTOR: u64 = 32;
 
-/// The rate beside the slowest writer, in bytes per second.
-const BYTES_PER_SECOND_MIN: usize = 64 << 20;
+/// The same for flushes.
+pub(super) const FLUSH_FACTOR: u64 = 4;
 
-/// The pace of all compactions of a database together.
-#[derive(Default)]
-pub(crate) struct CompactionPace {
+/// Slower writers count as having this rate, in bytes per second.
+const WRITE_RATE_MIN: usize = 2 << 20;
+
+/// The pace of all work of one kind together.
+pub(crate) struct WorkPace {
+    /// Its multiple of the writers' rate.
+    factor: u64,
     window: Mutex<WriteWindow>,
     bucket: TokenBucket,
 }
@@ -32,12 +37,21 @@ struct WriteWindow {
     began_us: u64,
     /// The bytes that had been written at its beginning.
     written: u64,
-    /// The rate of compactions that follows from the measurement before; 0 is unlimited.
+    /// The rate of the work that follows from the measurement before; 0 is unlimited.
     bytes_per_second: u64,
 }
 
-impl CompactionPace {
-    /// Waits until a compaction may continue after `bytes` of work. `written` counts the bytes of all writers since the
+impl WorkPace {
+    /// Creates a pace at this multiple of the writers' rate.
+    pub(super) fn new(factor: u64) -> Self {
+        WorkPace {
+            factor,
+            window: Mutex::default(),
+            bucket: TokenBucket::default(),
+        }
+    }
+
+    /// Waits until the work may continue after `bytes` of it. `written` counts the bytes of all writers since the
     /// database was opened.
     pub(super) async fn keep(&self, bytes: u64, written: u64, clock: &Clock) {
         let wait_us = self.wait_us(bytes, written, clock.now_us());
@@ -50,12 +64,14 @@ impl CompactionPace {
         let mut window = self.window.lock();
         let elapsed_us = now_us.saturating_sub(window.began_us);
         if elapsed_us >= WINDOW_US {
-            let least = rare::bound("the pace of compactions", BYTES_PER_SECOND_MIN, 16 << 10);
+            let least = rare::bound(
+                "the pace of compactions",
+                WRITE_RATE_MIN * self.factor as usize,
+                16 << 10,
+            );
             let bytes_per_second = match written.saturating_sub(window.written) {
                 0 => 0,
-                new => {
-                    (new.saturating_mul(WRITE_FACTOR * 1_000_000) / elapsed_us).max(least as u64)
-                }
+                new => (new.saturating_mul(self.factor * 1_000_000) / elapsed_us).max(least as u64),
             };
             *window = WriteWindow {
                 began_us: now_us,
@@ -74,7 +90,7 @@ mod tests {
     /// Returns the rate of a compaction that could do 4 GB a second, beside writers of this rate.
     fn rate_beside(written_per_second: u64) -> f64 {
         const SECONDS: u64 = 20;
-        let (pace, mut now_us, mut done) = (CompactionPace::default(), 0, 0);
+        let (pace, mut now_us, mut done) = (WorkPace::new(COMPACTION_FACTOR), 0, 0);
         while now_us < SECONDS * 1_000_000 {
             now_us += 16 + pace.wait_us(64_000, written_per_second * now_us / 1_000_000, now_us);
             done += 64_000;
@@ -84,11 +100,7 @@ mod tests {
 
     #[test]
     fn compactions_keep_up_with_writers_and_use_an_idle_disk_fully() {
-        let cases = [
-            (0, 4e9),
-            (1_000, BYTES_PER_SECOND_MIN as f64),
-            (10_000_000, 320e6),
-        ];
+        let cases = [(0, 4e9), (1_000, f64::from(64 << 20)), (10_000_000, 320e6)];
         for (written, expected) in cases {
             let share = rate_beside(written) / expected;
             // The first window is unlimited.

@@ -5,7 +5,10 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use super::{pacing::CompactionPace, state::DbState};
+use super::{
+    pacing::{COMPACTION_FACTOR, FLUSH_FACTOR, WorkPace},
+    state::DbState,
+};
 use crate::{
     env::{
         Clock, RateLimiter,
@@ -30,8 +33,9 @@ pub(crate) struct WorkerPool {
     pub(super) compaction_rate: RateLimiter,
     /// The limit on the speed of all scrubs together.
     pub(super) scrub_rate: RateLimiter,
-    /// The speed of compactions beside writers.
-    pace: CompactionPace,
+    /// The speed of compactions, and that of flushes, beside writers.
+    compaction_pace: WorkPace,
+    flush_pace: WorkPace,
     /// The bytes of all writers so far.
     written: AtomicU64,
 }
@@ -44,7 +48,8 @@ impl WorkerPool {
             slots: [slots(), slots(), slots()],
             compaction_rate: RateLimiter::new(Clock::system(), options.compaction_bytes_per_second),
             scrub_rate: RateLimiter::new(Clock::system(), options.scrub_bytes_per_second),
-            pace: CompactionPace::default(),
+            compaction_pace: WorkPace::new(COMPACTION_FACTOR),
+            flush_pace: WorkPace::new(FLUSH_FACTOR),
             written: AtomicU64::new(0),
         }
     }
@@ -54,10 +59,14 @@ impl WorkerPool {
         self.written.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Waits until a compaction may continue after `bytes` of work.
-    pub(super) async fn keep_pace(&self, bytes: u64, clock: &Clock) {
-        let written = self.written.load(Ordering::Relaxed);
-        self.pace.keep(bytes, written, clock).await;
+    /// Waits until work of this kind may continue after `bytes` of it.
+    pub(super) async fn keep_pace(&self, kind: WorkKind, bytes: u64, clock: &Clock) {
+        let pace = match kind {
+            WorkKind::Flush => &self.flush_pace,
+            WorkKind::Level0Compaction | WorkKind::OtherCompaction => &self.compaction_pace,
+        };
+        pace.keep(bytes, self.written.load(Ordering::Relaxed), clock)
+            .await;
     }
 }
 
