@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Compares three sisyphus processes with three etcd processes on this machine, workload by workload, at one size and at
-# ten times that size. Prints a table with the medians of three rounds, and their ratios. The Kubernetes mix is also
+# ten times that size. Prints a table with the medians of three rounds, their ratios, and that of the worst round. The Kubernetes mix is also
 # compared with its floor, which only sends its messages and makes its syncs. Further arguments go to the program (see --help).
 #
 #   benches/workloads.sh                          builds what it needs, then takes several hours

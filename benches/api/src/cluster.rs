@@ -23,6 +23,8 @@ pub enum Program {
 pub struct Cluster {
     /// The addresses for clients.
     pub endpoints: Vec<String>,
+    /// The address of the first node for Redis clients.
+    pub redis_address: String,
     processes: Vec<Child>,
     dir: PathBuf,
 }
@@ -67,14 +69,15 @@ impl Program {
 
 impl Cluster {
     /// Starts the nodes on free ports, with their data below `parent`.
-    pub fn start(program: &Program, parent: &Path) -> Result<Cluster> {
-        let listeners = (0..2 * NODES).map(|_| TcpListener::bind("127.0.0.1:0"));
+    pub fn start(program: &Program, threads: Option<usize>, parent: &Path) -> Result<Cluster> {
+        let listeners = (0..=2 * NODES).map(|_| TcpListener::bind("127.0.0.1:0"));
         let listeners: Vec<_> = listeners.collect::<std::io::Result<_>>()?;
         let addresses = listeners
             .into_iter()
             .map(|it| Ok(it.local_addr()?.to_string()));
         let mut peers: Vec<String> = addresses.collect::<Result<_>>()?;
         let mut cluster = Cluster {
+            redis_address: peers.remove(0),
             endpoints: peers.split_off(NODES),
             processes: Vec::new(),
             dir: parent.join(format!("workloads.{}", std::process::id())),
@@ -86,6 +89,14 @@ impl Cluster {
             command
                 .arg("--data-dir")
                 .arg(cluster.dir.join(node.to_string()));
+            if node == 0 && matches!(program, Program::Sisyphus(_)) {
+                command.args(["--listen-resp", &cluster.redis_address]);
+            }
+            if let Some(threads) = threads {
+                command.envs(
+                    ["SISYPHUS_THREADS", "GOMAXPROCS"].map(|name| (name, threads.to_string())),
+                );
+            }
             command.stdout(log.try_clone()?).stderr(log);
             cluster.processes.push(command.spawn()?);
         }

@@ -9,13 +9,14 @@ use crate::{
     figure,
     load::{background_work, closed_loop, cost, each, expect, scatter},
     store::{Store, prefix, value},
+    usage::ThreadTimes,
 };
 
 /// Clients read single keys of 100 bytes.
 pub async fn gets(store: &Store, size: Size, clients: usize) -> Result<Vec<Figure>> {
     let keys = 10_000 * size.scale;
     let key = |number: usize| format!("read/{:08}", number % keys);
-    store.fill(keys, 100, key).await?;
+    store.fill_in_bulk(keys, 100, key).await?;
     let get = async |client, number| {
         let request = RangeRequest {
             key: key(scatter(number) as usize).into(),
@@ -30,7 +31,7 @@ pub async fn gets(store: &Store, size: Size, clients: usize) -> Result<Vec<Figur
 pub async fn short(store: &Store, size: Size) -> Result<Vec<Figure>> {
     let folders = 20 * size.scale;
     let key = |number: usize| format!("{}/{}/{}", number / 300, number % 300 / 5, number % 5);
-    store.fill(300 * folders, 100, key).await?;
+    store.fill_in_bulk(300 * folders, 100, key).await?;
     let list = async |client, number: usize| {
         let folder = scatter(number) as usize % folders;
         let (folder, keys) = match number % 50 {
@@ -51,7 +52,7 @@ pub async fn short(store: &Store, size: Size) -> Result<Vec<Figure>> {
 pub async fn count(store: &Store, size: Size) -> Result<Vec<Figure>> {
     let keys = 60_000 * size.scale;
     let key = |number: usize| format!("pods/{:08}", number % keys);
-    store.fill(keys, 3_000, key).await?;
+    store.fill_in_bulk(keys, 3_000, key).await?;
     let read = async |number, request: RangeRequest| {
         let changed = key(scatter(number) as usize);
         store.put(number, changed, value(number, 3_000)).await?;
@@ -74,11 +75,11 @@ pub async fn count(store: &Store, size: Size) -> Result<Vec<Figure>> {
         ..prefix("pods")
     };
     let background = background_work(store).await?;
-    let cpu = store.cpu_s();
+    let before = ThreadTimes::of(store.pids());
     for node in 0..NODES {
         read(node, count.clone()).await?;
     }
-    let first_ms = (store.cpu_s() - cpu) * 1e3 / NODES as f64;
+    let first_ms = ThreadTimes::of(store.pids()).ms_since(&before) / NODES as f64;
     Ok(vec![
         background,
         figure("CPU, first count", "ms", first_ms),
@@ -95,7 +96,11 @@ pub async fn count(store: &Store, size: Size) -> Result<Vec<Figure>> {
 /// earlier revisions, for which no earlier list is of use.
 pub async fn after_overwrites(store: &Store, size: Size) -> Result<Vec<Figure>> {
     let key = |number: usize| format!("hot/{:04}", number % 1_000);
-    store.fill(200_000 * size.scale, 500, key).await?;
+    store
+        .fill_in_bulk(200_000 * size.scale - 20_000, 500, key)
+        .await?;
+    // Each revision that is listed has one change.
+    store.fill(20_000, 500, key).await?;
     let filled = store.put(0, key(0), value(0, 500)).await?;
     let list = async |number, revision| {
         let request = RangeRequest {
@@ -120,7 +125,7 @@ pub async fn after_overwrites(store: &Store, size: Size) -> Result<Vec<Figure>> 
 pub async fn queue_head(store: &Store, size: Size) -> Result<Vec<Figure>> {
     let deleted = 60_000 * size.scale;
     let key = |number: usize| format!("queue/{number:08}");
-    store.fill(deleted + 1_000, 100, key).await?;
+    store.fill_in_bulk(deleted + 1_000, 100, key).await?;
     let delete = async |number| {
         let request = DeleteRangeRequest {
             key: key(number).into(),
@@ -148,7 +153,7 @@ pub async fn queue_head(store: &Store, size: Size) -> Result<Vec<Figure>> {
 pub async fn long(store: &Store, size: Size) -> Result<Vec<Figure>> {
     let keys = 100_000 * size.scale;
     store
-        .fill(keys, 1_024, |number| format!("listed/{number:08}"))
+        .fill_in_bulk(keys, 1_024, |number| format!("listed/{number:08}"))
         .await?;
     let list = async |number| {
         expect(

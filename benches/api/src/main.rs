@@ -7,6 +7,7 @@
     reason = "a benchmark needs clocks, files and tasks"
 )]
 
+mod chart;
 mod cluster;
 mod counts;
 mod floor;
@@ -15,13 +16,15 @@ mod leases;
 mod lists;
 mod load;
 mod probes;
+mod redis;
 mod store;
 mod table;
 mod usage;
 mod watches;
+mod workloads;
 mod writes;
 
-use std::{path::PathBuf, pin::Pin, time::Duration};
+use std::{path::PathBuf, time::Duration};
 
 use clap::{Parser, builder::RangedU64ValueParser};
 use tokio::{
@@ -34,8 +37,9 @@ use self::{
     counts::CountedEvent,
     probes::Probes,
     store::Store,
-    table::RoundFigures,
+    table::WorkloadResult,
     usage::peak_memory_mib,
+    workloads::{Baseline, INCREMENTS, WORKLOADS, Workload},
 };
 
 /// Any error ends a workload.
@@ -70,6 +74,9 @@ struct Options {
     /// bpftrace, the symbols of the C library, and programs without link-time optimisation
     #[arg(long)]
     counts: bool,
+    /// Draws the ratios to etcd into this SVG file
+    #[arg(long, value_name = "FILE", requires = "etcd")]
+    chart: Option<PathBuf>,
     /// Directory in which the data directories are created
     #[arg(long, default_value = "target")]
     dir: PathBuf,
@@ -87,6 +94,7 @@ struct Size {
 }
 
 /// One figure of a workload. Less is better for those whose unit is not a rate.
+#[derive(Clone)]
 struct Figure {
     name: &'static str,
     unit: &'static str,
@@ -97,45 +105,21 @@ fn figure(name: &'static str, unit: &'static str, value: f64) -> Figure {
     Figure { name, unit, value }
 }
 
-type Workload = fn(&Store, Size) -> Pin<Box<dyn Future<Output = Result<Vec<Figure>>> + '_>>;
-
-/// Lists workloads: their names, and their functions with further arguments.
-macro_rules! workloads {
-    ($($name:literal => $function:path [$($argument:expr),*],)*) => {
-        &[$(($name, |store, size| Box::pin($function(store, size $(, $argument)*))),)*]
-    };
+impl Figure {
+    fn is_rate(&self) -> bool {
+        self.unit.ends_with("/s")
+    }
 }
 
-const WORKLOADS: &[(&str, Workload)] = workloads! {
-    "kubernetes mix" => kubernetes::mix[],
-    "kubernetes capacity" => kubernetes::capacity[],
-    "put 100 B, 16 clients" => writes::puts[16, 100, 10_000],
-    "put 100 B, 1000 clients" => writes::puts[1_000, 100, 10_000],
-    "get 100 B, 16 clients" => lists::gets[16],
-    "get 100 B, 1000 clients" => lists::gets[1_000],
-    "put 4 KiB, 64 clients" => writes::puts[64, 4 << 10, 50_000],
-    "put 60 KiB, 16 clients" => writes::puts[16, 60 << 10, 1_000],
-    "put 1 MiB, 16 clients" => writes::puts[16, 1 << 20, 100],
-    "put into a large store" => writes::into_large_store[],
-    "put while compacting" => writes::while_compacting[],
-    "short lists" => lists::short[],
-    "count and first page" => lists::count[],
-    "list after overwrites" => lists::after_overwrites[],
-    "queue head" => lists::queue_head[],
-    "long list" => lists::long[],
-    "delete beside watches" => watches::deletion[],
-    "put beside watch streams" => watches::idle_streams[],
-    "put beside lock waiters" => watches::lock_waiters[],
-    "watches resume" => watches::resume[],
-    "watches of one key" => watches::notify[],
-    "keep-alives, one stream" => leases::one_stream[],
-    "keep-alives, 64 streams" => leases::keep_alives[],
-    "revoke a watched lease" => leases::revocation[],
-    "leases expire" => leases::expiry[],
-};
-
-/// The workload that is also compared with its floor.
-const WITH_FLOOR: &str = WORKLOADS[0].0;
+/// A run of this program.
+struct BenchmarkRun {
+    options: Options,
+    sisyphus: Program,
+    etcd: Option<Program>,
+    signals: [Signal; 2],
+    /// The number of loads that have failed.
+    failures: usize,
+}
 
 fn main() -> Result<()> {
     let arguments = Vec::from_iter(std::env::args_os().skip(1));
@@ -149,61 +133,106 @@ fn main() -> Result<()> {
 
 #[tokio::main(flavor = "current_thread")]
 async fn compare(options: Options) -> Result<()> {
-    let names: Vec<&str> = WORKLOADS.iter().map(|(name, _)| *name).collect();
+    let names: Vec<&str> = WORKLOADS.iter().map(|it| it.name).collect();
     let is_unknown = |text: &&String| !names.iter().any(|name| name.contains(*text));
     if let Some(text) = options.only.iter().find(is_unknown) {
         return Err(format!("no workload has `{text}` in its name: {}", names.join("; ")).into());
     }
-    let mut signals = [
-        signal(SignalKind::interrupt())?,
-        signal(SignalKind::terminate())?,
-    ];
-    let mut programs = vec![Program::Sisyphus(options.sisyphus.clone())];
-    programs.extend(
-        options
+    let mut benchmark = BenchmarkRun {
+        sisyphus: Program::Sisyphus(options.sisyphus.clone()),
+        etcd: options
             .etcd
             .clone()
             .filter(|_| !options.counts)
             .map(Program::Etcd),
-    );
-    for program in &programs {
+        signals: [
+            signal(SignalKind::interrupt())?,
+            signal(SignalKind::terminate())?,
+        ],
+        failures: 0,
+        options: options.clone(),
+    };
+    for program in [&benchmark.sisyphus].into_iter().chain(&benchmark.etcd) {
         println!("{}", program.version()?);
     }
-    table::print_heading();
-    let is_chosen = |name: &str| options.only.iter().any(|text| name.contains(text));
-    let (load, mut failures) = (Duration::from_secs(options.seconds), 0);
-    let counted = if options.counts { counts::EVENTS } else { &[] };
-    for (name, workload) in WORKLOADS.iter().filter(|(name, _)| is_chosen(name)) {
-        for &scale in &options.scale {
-            let size = Size {
-                scale,
-                load,
-                counted,
-            };
-            let mut stores = [RoundFigures::default(), RoundFigures::default()];
-            let mut floors = RoundFigures::default();
-            for _ in 0..options.rounds {
-                for (program, rounds) in programs.iter().zip(&mut stores) {
-                    let running = run(program, &options, *workload, size);
-                    match unless_signalled(running, &mut signals).await {
-                        None => std::process::exit(130),
-                        Some(Ok(figures)) => rounds.add(figures),
-                        Some(Err(error)) => {
-                            eprintln!("{name}: {program:?} failed: {error}");
-                            failures += 1;
-                        }
-                    }
-                }
-                if *name == WITH_FLOOR {
-                    floors.add(floor::measure(&options.dir, size)?);
-                }
-            }
-            table::print_rows(name, scale, &stores, &floors);
+    print!("{}", table::heading(&options.scale));
+    let is_chosen = |it: &&Workload| options.only.iter().any(|text| it.name.contains(text));
+    let mut results = Vec::new();
+    for workload in WORKLOADS.iter().filter(is_chosen) {
+        for result in benchmark.measure(*workload).await? {
+            print!("{}", result.rows());
+            results.push(result);
         }
     }
-    match failures {
+    if let Some(file) = &options.chart {
+        let written = std::fs::write(file, chart::draw(&results));
+        written.map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+    }
+    match benchmark.failures {
         0 => Ok(()),
-        _ => Err(format!("{failures} runs failed").into()),
+        failures => Err(format!("{failures} runs failed").into()),
+    }
+}
+
+impl BenchmarkRun {
+    /// Runs all rounds of a workload, in turns with its baselines.
+    async fn measure(&mut self, workload: Workload) -> Result<Vec<WorkloadResult>> {
+        let scales = self.options.scale.clone();
+        let mut results =
+            Vec::from_iter(workload.baselines.iter().map(|&baseline| WorkloadResult {
+                workload: workload.name,
+                baseline,
+                sizes: vec![Vec::new(); scales.len()],
+            }));
+        for (column, scale) in scales.into_iter().enumerate() {
+            let size = Size {
+                scale,
+                load: Duration::from_secs(self.options.seconds),
+                counted: if self.options.counts {
+                    counts::EVENTS
+                } else {
+                    &[]
+                },
+            };
+            for _ in 0..self.options.rounds {
+                let ours = self.figures(self.sisyphus.clone(), workload, size).await;
+                for result in &mut results {
+                    let theirs = self.baseline(result.baseline, workload, size).await?;
+                    result.sizes[column].push([ours.clone(), theirs]);
+                }
+            }
+        }
+        Ok(results)
+    }
+
+    async fn baseline(
+        &mut self,
+        baseline: Baseline,
+        workload: Workload,
+        size: Size,
+    ) -> Result<Vec<Figure>> {
+        let (program, workload) = match (baseline, &self.etcd) {
+            (Baseline::Floor, _) => return floor::measure(&self.options.dir, size),
+            (Baseline::Etcd, None) => return Ok(Vec::new()),
+            (Baseline::Etcd, Some(etcd)) => (etcd, workload),
+            (Baseline::OneThread, _) => (&self.sisyphus, workload.on_threads(1)),
+            (Baseline::Increments, _) => (&self.sisyphus, INCREMENTS),
+        };
+        Ok(self.figures(program.clone(), workload, size).await)
+    }
+
+    /// Returns the figures of one load; none if it fails.
+    async fn figures(&mut self, program: Program, workload: Workload, size: Size) -> Vec<Figure> {
+        let running = run(&program, &self.options, workload, size);
+        match unless_signalled(running, &mut self.signals).await {
+            None => std::process::exit(130),
+            Some(Ok(figures)) => figures,
+            Some(Err(error)) => {
+                eprintln!("{}: {program:?} failed: {error}", workload.name);
+                self.failures += 1;
+                Vec::new()
+            }
+        }
     }
 }
 
@@ -227,17 +256,20 @@ async fn run(
     workload: Workload,
     size: Size,
 ) -> Result<Vec<Figure>> {
-    let cluster = Cluster::start(program, &options.dir)?;
+    let cluster = Cluster::start(program, workload.threads, &options.dir)?;
     let store = Store::connect(&cluster).await?;
     let term = store.term().await?;
     let is_probed = options.probes && matches!(program, Program::Sisyphus(_));
     let probes = is_probed.then(|| Probes::start(&cluster));
-    let mut figures = workload(&store, size).await?;
-    figures.push(figure(
-        "peak memory",
-        "MiB",
-        peak_memory_mib(&cluster.pids()),
-    ));
+    let mut figures = (workload.load)(&store, size).await?;
+    // A server that is slowed down by counting needs more.
+    if !options.counts {
+        figures.push(figure(
+            "peak memory",
+            "MiB",
+            peak_memory_mib(&cluster.pids()),
+        ));
+    }
     figures.push(figure("elections", "", (store.term().await? - term) as f64));
     if let Some(probes) = probes {
         figures.extend(probes.finish()?);

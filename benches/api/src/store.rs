@@ -7,7 +7,8 @@ use std::{
 
 use bytes::Bytes;
 use sisyphus_proto::generated::etcdserverpb::{
-    PutRequest, RangeRequest, RangeResponse, kv_client::KvClient,
+    PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest, kv_client::KvClient,
+    request_op::Request,
 };
 use tonic::transport::{Channel, Endpoint};
 
@@ -24,6 +25,10 @@ const START_TIME: Duration = Duration::from_secs(30);
 
 /// The size of the largest value, and the number of different ones.
 const VALUE_BYTES_MAX: usize = 1 << 20;
+
+/// The puts of a transaction, and the number of clients, when a store is filled in bulk.
+const BULK_PUTS: usize = 100;
+const BULK_CLIENTS: usize = 12;
 
 /// Bytes that cannot be compressed.
 static NOISE: LazyLock<Bytes> = LazyLock::new(|| {
@@ -51,6 +56,8 @@ pub fn prefix(folder: &str) -> RangeRequest {
 pub struct Store {
     channels: Arc<[Channel]>,
     pids: Arc<[u32]>,
+    /// The address of one node for Redis clients.
+    pub redis_address: Arc<str>,
 }
 
 impl Store {
@@ -66,6 +73,7 @@ impl Store {
         let store = Store {
             channels: channels.into(),
             pids: cluster.pids().into(),
+            redis_address: cluster.redis_address.as_str().into(),
         };
         let until = Instant::now() + START_TIME;
         for number in 0..store.channels.len() {
@@ -134,6 +142,36 @@ impl Store {
                 .map(drop)
         };
         load::each(count, put).await?;
+        self.settle().await
+    }
+
+    /// Does the same faster, with many puts at each revision. Those must have different keys.
+    pub async fn fill_in_bulk(
+        &self,
+        count: usize,
+        bytes: usize,
+        key: impl Fn(usize) -> String,
+    ) -> Result<()> {
+        let put = |number| RequestOp {
+            request: Some(Request::RequestPut(PutRequest {
+                key: key(number).into(),
+                value: value(number, bytes),
+                ..PutRequest::default()
+            })),
+        };
+        let client = async |client: usize| {
+            for first in (client * BULK_PUTS..count).step_by(BULK_CLIENTS * BULK_PUTS) {
+                let success = (first..count).take(BULK_PUTS).map(put).collect();
+                self.kv(client)
+                    .txn(TxnRequest {
+                        success,
+                        ..TxnRequest::default()
+                    })
+                    .await?;
+            }
+            Ok(())
+        };
+        load::each(BULK_CLIENTS, client).await?;
         self.settle().await
     }
 

@@ -1,53 +1,89 @@
 //! The table of results.
 
-use crate::Figure;
+use crate::{Figure, workloads::Baseline};
 
-/// The figures of all rounds of one workload on one store.
-#[derive(Default)]
-pub struct RoundFigures(Vec<Vec<Figure>>);
+/// The figures of one round: SisyphusDB's, and the baseline's. Those of a run that has failed or was left out are empty.
+pub type RoundFigures = [Vec<Figure>; 2];
 
-impl RoundFigures {
-    /// Adds a round.
-    pub fn add(&mut self, figures: Vec<Figure>) {
-        self.0.push(figures);
+/// The results of a workload beside one baseline.
+pub struct WorkloadResult {
+    pub workload: &'static str,
+    pub baseline: Baseline,
+    /// The rounds of each size.
+    pub sizes: Vec<Vec<RoundFigures>>,
+}
+
+impl WorkloadResult {
+    /// Returns one figure for each row.
+    pub fn metrics(&self) -> impl Iterator<Item = &Figure> {
+        let rounds = || self.sizes.iter().flatten();
+        let side = usize::from(self.baseline != Baseline::Etcd);
+        let longest = rounds().map(|round| &round[side]).max_by_key(|it| it.len());
+        let has_elections = rounds()
+            .flatten()
+            .flatten()
+            .any(|it| it.name == "elections" && it.value > 0.0);
+        longest
+            .into_iter()
+            .flatten()
+            .filter(move |it| it.name != "elections" || has_elections)
     }
 
-    /// Returns the median of a figure, the higher one of an even number; `None` if no round has it.
-    fn median(&self, of: &Figure) -> Option<f64> {
-        let same = (self.0.iter().flatten()).filter(|it| (it.name, it.unit) == (of.name, of.unit));
+    /// Returns its lines of the table.
+    pub fn rows(&self) -> String {
+        let mut title = match self.baseline {
+            Baseline::Etcd => vec![self.workload.to_owned()],
+            other => vec![
+                self.workload.to_owned(),
+                format!("  beside {}", other.name()),
+            ],
+        }
+        .into_iter();
+        let line = |metric: &Figure| {
+            let cells = self.sizes.iter().map(|rounds| {
+                let [ours, other] = medians(rounds, metric);
+                [
+                    ours,
+                    other,
+                    ratio(rounds, metric),
+                    worst_ratio(rounds, metric),
+                ]
+                .map(text)
+            });
+            let name = format!("{} {}", metric.name, metric.unit);
+            row(&title.next().unwrap_or_default(), &name, cells)
+        };
+        self.metrics().map(line).collect()
+    }
+}
+
+/// Returns the names of the columns.
+pub fn heading(scales: &[usize]) -> String {
+    let cells = |scale| [&format!("ours {scale}x"), "theirs", "ratio", "worst"].map(str::to_owned);
+    row("workload", "metric", scales.iter().map(cells))
+}
+
+/// Returns the ratio of SisyphusDB's median to the baseline's.
+pub fn ratio(rounds: &[RoundFigures], metric: &Figure) -> Option<f64> {
+    let [ours, other] = medians(rounds, metric);
+    Some(ours? / other?).filter(|it| it.is_finite())
+}
+
+/// Returns the ratio of the round that is least favourable to SisyphusDB.
+fn worst_ratio(rounds: &[RoundFigures], metric: &Figure) -> Option<f64> {
+    let ratios = rounds.chunks(1).filter_map(|round| ratio(round, metric));
+    ratios.reduce(if metric.is_rate() { f64::min } else { f64::max })
+}
+
+/// Returns the medians of both sides, the higher one of an even number.
+fn medians(rounds: &[RoundFigures], metric: &Figure) -> [Option<f64>; 2] {
+    [0, 1].map(|side| {
+        let figures = rounds.iter().flat_map(|round| &round[side]);
+        let same = figures.filter(|it| (it.name, it.unit) == (metric.name, metric.unit));
         let mut values = Vec::from_iter(same.map(|it| it.value));
         values.sort_by(f64::total_cmp);
         values.get(values.len() / 2).copied()
-    }
-}
-
-/// Prints the names of the columns. Each ratio is that of SisyphusDB to the column before it.
-pub fn print_heading() {
-    let columns = ["sisyphus", "etcd", "ratio", "floor", "ratio"];
-    print_row("workload", "size", "metric", columns.map(str::to_owned));
-}
-
-/// Prints the rows of a workload, from the rounds of SisyphusDB and of etcd, and those of its floor.
-pub fn print_rows(name: &str, scale: usize, stores: &[RoundFigures; 2], floors: &RoundFigures) {
-    let rounds = stores.iter().flat_map(|it| &it.0);
-    let longest = rounds.max_by_key(|figures| figures.len());
-    for (row, figure) in longest.into_iter().flatten().enumerate() {
-        let [ours, etcd] = stores.each_ref().map(|it| it.median(figure));
-        if figure.name == "elections" && ours.unwrap_or(0.0) + etcd.unwrap_or(0.0) == 0.0 {
-            continue;
-        }
-        let floor = floors.median(figure);
-        let ratio = |other: Option<f64>| Some(ours? / other?);
-        let mut columns = [ours, etcd, ratio(etcd), floor, ratio(floor)].map(text);
-        if floor.is_none() {
-            columns[3..].fill(String::new());
-        }
-        let metric = format!("{} {}", figure.name, figure.unit);
-        match row {
-            0 => print_row(name, &format!("{scale}x"), &metric, columns),
-            _ => print_row("", "", &metric, columns),
-        }
-    }
+    })
 }
 
 fn text(value: Option<f64>) -> String {
@@ -58,10 +94,10 @@ fn text(value: Option<f64>) -> String {
     }
 }
 
-fn print_row(workload: &str, size: &str, metric: &str, columns: [String; 5]) {
-    let [ours, etcd, to_etcd, floor, to_floor] = columns;
-    let row = format!(
-        "{workload:<25} {size:>4}  {metric:<24} {ours:>9} {etcd:>9} {to_etcd:>6} {floor:>9} {to_floor:>6}"
-    );
-    println!("{}", row.trim_end());
+fn row(workload: &str, metric: &str, sizes: impl Iterator<Item = [String; 4]>) -> String {
+    let mut row = format!("{workload:<25} {metric:<23}");
+    for [ours, other, ratio, worst] in sizes {
+        row += &format!(" {ours:>9} {other:>7} {ratio:>5} {worst:>5}");
+    }
+    row + "\n"
 }

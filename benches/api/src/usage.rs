@@ -1,6 +1,6 @@
 //! The resources that processes have used, as Linux counts them.
 
-use std::{fs, ops::Range, time::Instant};
+use std::{collections::HashMap, fs, ops::Range, path::PathBuf, time::Instant};
 
 use crate::{
     Figure, Result,
@@ -83,6 +83,41 @@ pub fn cpu_s(pids: &[u32]) -> f64 {
     sum_of_stat(pids, CPU_TICKS) / TICKS_PER_S
 }
 
+/// The CPU time of each present thread of some processes, in nanoseconds. It measures work that is too short for clock ticks.
+pub struct ThreadTimes(HashMap<PathBuf, f64>);
+
+impl ThreadTimes {
+    /// Reads the times.
+    pub fn of(pids: &[u32]) -> ThreadTimes {
+        let time = |thread: PathBuf| {
+            let stat = fs::read_to_string(thread.join("schedstat")).ok()?;
+            Some((thread, number_in(&stat, "")))
+        };
+        ThreadTimes(
+            pids.iter()
+                .copied()
+                .flat_map(threads)
+                .filter_map(time)
+                .collect(),
+        )
+    }
+
+    /// Returns the milliseconds that these threads have used since an earlier reading.
+    pub fn ms_since(&self, earlier: &ThreadTimes) -> f64 {
+        let used = self
+            .0
+            .iter()
+            .map(|(thread, ns)| ns - earlier.0.get(thread).unwrap_or(&0.0));
+        used.sum::<f64>() / 1e6
+    }
+}
+
+/// Returns the directories of the present threads of a process.
+fn threads(pid: u32) -> impl Iterator<Item = PathBuf> {
+    let entries = fs::read_dir(format!("/proc/{pid}/task"));
+    entries.into_iter().flatten().flatten().map(|it| it.path())
+}
+
 /// Returns the sum of some fields in the files `stat` of these processes.
 fn sum_of_stat(pids: &[u32], fields: Range<usize>) -> f64 {
     let of_process = |pid| -> f64 {
@@ -97,13 +132,12 @@ fn sum_of_stat(pids: &[u32], fields: Range<usize>) -> f64 {
 
 /// Returns the context switches of the present threads of a process.
 fn switches(pid: u32) -> f64 {
-    let of_thread = |thread: fs::DirEntry| {
-        let status = fs::read_to_string(thread.path().join("status")).unwrap_or_default();
+    let of_thread = |thread: PathBuf| {
+        let status = fs::read_to_string(thread.join("status")).unwrap_or_default();
         number_in(&status, "voluntary_ctxt_switches:")
             + number_in(&status, "nonvoluntary_ctxt_switches:")
     };
-    let threads = fs::read_dir(format!("/proc/{pid}/task"));
-    threads.into_iter().flatten().flatten().map(of_thread).sum()
+    threads(pid).map(of_thread).sum()
 }
 
 /// Returns the largest memory that one of these processes has used so far, in MiB.

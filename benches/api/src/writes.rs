@@ -1,12 +1,10 @@
 //! Writes.
 
-use sisyphus_proto::generated::etcdserverpb::{
-    CompactionRequest, PutRequest, RequestOp, TxnRequest, request_op::Request,
-};
+use sisyphus_proto::generated::etcdserverpb::CompactionRequest;
 
 use crate::{
     Figure, Result, Size,
-    load::{background_work, closed_loop, each, scatter},
+    load::{background_work, closed_loop, scatter},
     store::{Store, value},
 };
 
@@ -32,26 +30,9 @@ pub async fn puts(
 /// 64 clients overwrite random ones of a million keys of 100 bytes.
 pub async fn into_large_store(store: &Store, size: Size) -> Result<Vec<Figure>> {
     const KEYS: usize = 1_000_000;
-    const KEYS_PER_TXN: usize = 100;
-    let put = |number| RequestOp {
-        request: Some(Request::RequestPut(PutRequest {
-            key: written_key(number).into(),
-            value: value(number, 100),
-            ..PutRequest::default()
-        })),
-    };
-    let create = async |number: usize| {
-        let txn = TxnRequest {
-            success: (number * KEYS_PER_TXN..)
-                .take(KEYS_PER_TXN)
-                .map(put)
-                .collect(),
-            ..TxnRequest::default()
-        };
-        store.kv(number).txn(txn).await?;
-        Ok(())
-    };
-    each(KEYS * size.scale / KEYS_PER_TXN, create).await?;
+    store
+        .fill_in_bulk(KEYS * size.scale, 100, written_key)
+        .await?;
     background_work(store).await?;
     puts(store, size, 64, 100, KEYS).await
 }
@@ -60,7 +41,7 @@ pub async fn into_large_store(store: &Store, size: Size) -> Result<Vec<Figure>> 
 pub async fn while_compacting(store: &Store, size: Size) -> Result<Vec<Figure>> {
     let keys = 25_000 * size.scale;
     let key = |number| format!("old/{:08}", scatter(number % keys));
-    store.fill(4 * keys, 3_000, key).await?;
+    store.fill_in_bulk(4 * keys, 3_000, key).await?;
     let revision = store.put(0, key(0), value(0, 100)).await?;
     let request = CompactionRequest {
         revision,
