@@ -11,6 +11,13 @@ pub const COMMAND_BYTES_MAX: usize = 56 << 20;
 /// of a deleted range, so a small request could otherwise cost as much as the largest value.
 pub(super) const COPIED_BYTES_MAX: usize = 8_000_000;
 
+/// The most bytes of stored values that the puts of one transaction may keep, from cluster version 5 on. It holds them all in memory.
+pub(super) const KEPT_BYTES_MAX: usize = 34_000_000;
+const _: () = assert!(KEPT_BYTES_MAX >= crate::config::VALUE_BYTES_MAX);
+
+/// The size from which on a value is stored apart from its key, and only once while it stays the same, in bytes. No outcome depends on it.
+pub const LARGE_VALUE_BYTES: usize = 512;
+
 /// Returns the size of the largest command that decides a transaction over several slots, in bytes.
 pub fn decision_bytes_max() -> usize {
     rare::bound("the size of a decision", COMMAND_BYTES_MAX, 256)
@@ -26,6 +33,8 @@ pub(super) struct Bounds {
     pub session_outcome_bytes_max: usize,
     /// All results of one command together, in bytes.
     pub reply_bytes_max: usize,
+    /// Stored values that the puts of one transaction keep, in bytes.
+    pub kept_bytes_max: usize,
     /// Keys that one transaction may change: what is held in memory until all of it is known.
     pub changes_max: usize,
     /// Keys that one transaction may read, in its ranges and deletions together: all writes wait for it.
@@ -47,6 +56,7 @@ impl Bounds {
             // of 64 MiB with which they are written.
             session_outcome_bytes_max: 256,
             reply_bytes_max: rare::bound("the size of a reply", 16 << 20, 256),
+            kept_bytes_max: usize::MAX,
             changes_max: rare::bound("the changes of a transaction", 1 << 20, 2),
             reads_max: rare::bound("the reads of a transaction", 1 << 20, 4) as u64,
             page_bytes_max: 2 << 20,
@@ -61,6 +71,10 @@ impl Bounds {
         match version {
             TEST_VERSION.. => Bounds {
                 session_outcome_bytes_max: self.session_outcome_bytes_max / 2,
+                ..self.at(since::REPEATED_VALUES)
+            },
+            since::REPEATED_VALUES.. => Bounds {
+                kept_bytes_max: KEPT_BYTES_MAX,
                 ..self.at(since::WHOLE_RANGES)
             },
             since::WHOLE_RANGES.. => Bounds {
@@ -90,6 +104,7 @@ impl Bounds {
             sessions_max: 3,
             session_outcome_bytes_max: 48,
             reply_bytes_max: 250,
+            kept_bytes_max: usize::MAX,
             changes_max: 4,
             reads_max: 12,
             page_bytes_max: 160,

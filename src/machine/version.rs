@@ -76,7 +76,7 @@ pub mod since {
     pub const EVENTS_FILE: u32 = 5;
     /// A data directory has a marker that keeps etcd out. Earlier releases refuse its folder.
     pub const MEMBER_MARKER: u32 = 5;
-    /// A sequence can keep the value of a key, and tables store a repeated value once.
+    /// A sequence can keep the value of a key, a transaction keeps only so many bytes, and tables store a repeated value once.
     pub const REPEATED_VALUES: u32 = 5;
     /// The hash chain takes a long entry in several lanes.
     pub const HASH_LANES: u32 = 5;

@@ -35,6 +35,7 @@ const BOUNDS: Bounds = Bounds {
     page_bytes_max: 2 << 20,
     page_keys_max: 10_000,
     has_whole_ranges: false,
+    kept_bytes_max: usize::MAX,
 };
 
 /// The state of release 0.1 that is not in keys.

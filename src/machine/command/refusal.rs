@@ -4,7 +4,11 @@ use bytes::Bytes;
 
 use super::Reply;
 use crate::{
-    machine::{AuthError, bounds::COPIED_BYTES_MAX, decision_bytes_max},
+    machine::{
+        AuthError,
+        bounds::{COPIED_BYTES_MAX, KEPT_BYTES_MAX},
+        decision_bytes_max,
+    },
     types::{RequestId, Revision},
 };
 
@@ -111,6 +115,10 @@ fn too_large(bytes_max: u64) -> String {
         format!(
             "more than {bytes_max} bytes of deleted ranges would be copied for the shards of one transaction: use fewer \
              operations, or shorter bounds"
+        )
+    } else if bytes_max == KEPT_BYTES_MAX as u64 {
+        format!(
+            "more than {bytes_max} bytes of values would be kept by one transaction: change the leases of fewer keys at a time"
         )
     } else if bytes_max == decision_bytes_max() as u64 {
         format!(

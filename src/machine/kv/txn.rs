@@ -83,6 +83,7 @@ pub(crate) async fn plan(
         leases,
         overlay: TxnOverlay::new(),
         reply_bytes: 0,
+        kept_bytes: 0,
         reads: 0,
         steps: 0,
         slices,
@@ -115,6 +116,8 @@ struct TxnRun<'a> {
     overlay: TxnOverlay,
     /// The size of the results so far, in bytes.
     reply_bytes: usize,
+    /// The size of the stored values that puts have kept.
+    kept_bytes: usize,
     /// The number of stored keys that ranges and deletions have read.
     reads: u64,
     /// The number of conditions and operations so far.
@@ -276,6 +279,11 @@ impl TxnRun<'_> {
             lease: lease.unwrap_or(lease_before),
             value: mvcc::value_of_put(value, previous.as_ref()),
         };
+        self.kept_bytes += value.map_or(kv.value.len(), |_| 0);
+        if self.kept_bytes > self.bounds.kept_bytes_max {
+            let bytes_max = self.bounds.kept_bytes_max as u64;
+            return Err(Refusal::ReplyTooLarge { bytes_max }.into());
+        }
         self.change(key.clone(), Some(kv), lease_before)?;
         let previous = previous.filter(|_| want_previous);
         previous.iter().try_for_each(|kv| self.answer(kv))?;

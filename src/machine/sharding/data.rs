@@ -182,7 +182,10 @@ impl Machine {
             ..Txn::default()
         };
         self.leave_partial_snapshot().await?;
-        let mut planned = self.plan(self.rules.bounds(), &txn).await?;
+        // The decision stands, even if an earlier cluster version has made it.
+        let mut bounds = *self.rules.bounds();
+        bounds.kept_bytes_max = usize::MAX;
+        let mut planned = self.plan(&bounds, &txn).await?;
         // The place of each operation's first change here, and in the whole transaction.
         let (mut firsts, mut count) = (Vec::new(), 0);
         for (result, place) in planned.reply.results.iter().zip(places) {
