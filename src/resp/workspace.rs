@@ -14,8 +14,8 @@ use crate::{
     database::may_be_stored,
     frame::{Fallible, RespFrame, error, unshared_bytes},
     machine::{
-        Access, Caller, ClusterSettings, Compare, Expiry, KeyRange, KeyValue, Op, Relation, Target,
-        Txn,
+        Access, Caller, ClusterSettings, Compare, Expiry, KeyRange, KeyValue, LARGE_VALUE_BYTES,
+        Op, Relation, Target, Txn,
     },
     memory::Reservation,
     meter::{Shortage, UnitAbort, WorkMeter},
@@ -29,9 +29,6 @@ pub(crate) const KEY_ENTRY_BYTES: usize = 256;
 
 /// The work of an access beside that for its key, as a number of bytes.
 const ACCESS_BYTES: usize = 512;
-
-/// The size from which on a value that stays is left out of its write, in bytes. Every replica must read it then.
-const KEPT_BYTES_MIN: usize = 512;
 
 /// The content of a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -326,7 +323,7 @@ impl Workspace {
 
     /// Returns true if a write can leave out these bytes: an earlier step or a condition ensures that the key has them.
     fn is_kept(&self, key: &Bytes, bytes: &Bytes) -> bool {
-        if !self.loaded.can_keep_values || bytes.len() < KEPT_BYTES_MIN {
+        if !self.loaded.can_keep_values || bytes.len() < LARGE_VALUE_BYTES {
             return false;
         }
         match (self.earlier.get(key), self.loaded.kvs.get(key)) {

@@ -9,8 +9,8 @@ use super::{
     bloom::BloomBuilder,
     compression::{Compression, Compressor},
     format::{
-        Footer, Handle, PLAIN_VERSION, Properties, VALUE_BLOCKS_VERSION, VALUE_FILES_VERSION,
-        VERSION,
+        Footer, Handle, PLAIN_VERSION, Properties, REPEATED_VALUES_VERSION, VALUE_BLOCKS_VERSION,
+        VALUE_FILES_VERSION,
     },
     fragments,
     large_values::{LargeValues, ValueFile, large_bytes},
@@ -187,7 +187,7 @@ impl TableBuilder {
             && let Some(start) = self.values.find_repeated(value)
         {
             rare::probe("a table has a repeated value");
-            self.version = VERSION;
+            self.version = REPEATED_VALUES_VERSION;
             return start;
         }
         let is_large = length >= self.large_bytes;

@@ -67,8 +67,11 @@ use crate::lsm::{key_version::Seq, range_tombstones::Fragment};
 /// The last bytes of every table.
 pub(super) const MAGIC: [u8; 8] = *b"sisTABLE";
 
-/// The newest version of this format, which has repeated values.
-pub(super) const VERSION: u32 = 5;
+/// The newest version of this format.
+pub(super) const VERSION: u32 = REPEATED_VALUES_VERSION;
+
+/// The version of a table that may have repeated values.
+pub(super) const REPEATED_VALUES_VERSION: u32 = 5;
 
 /// The version of a table that refers to value files, which release 0.3 reads.
 pub(super) const VALUE_FILES_VERSION: u32 = 4;

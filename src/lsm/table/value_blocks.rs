@@ -15,7 +15,7 @@ use super::{
     block::{Block, StoredValue},
     blocks::Blocks,
     cache::Caching,
-    format::{Handle, VERSION},
+    format::{Handle, REPEATED_VALUES_VERSION},
     reader::{Table, TableInfo, TableTail},
 };
 use crate::{
@@ -136,7 +136,7 @@ impl ValueReference {
         let bytes = rest.and_then(|rest| rest.get(..self.length));
         let fits = |bytes: &&[u8]| {
             self.head.len() == self.length.min(VALUE_HEAD_BYTES)
-                && (self.version == VERSION || bytes.starts_with(&self.head))
+                && (self.version >= REPEATED_VALUES_VERSION || bytes.starts_with(&self.head))
         };
         let (what, offset) = ("the value that its key refers to", self.start);
         let error = || table.error_in(self.file, self.block, DecodeError { what, offset });

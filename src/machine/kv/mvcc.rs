@@ -115,6 +115,13 @@ pub(crate) fn is_first(value: Option<&Bytes>) -> Result<bool, DecodeError> {
     value.map_or(Ok(false), |value| Ok(record(value.clone())?.version == 1))
 }
 
+/// Splits the stored value of a user's key into its numbers and the user's value; `None` for any other.
+pub(super) fn split_record<'a>(stored: &[u8], value: &'a Bytes) -> Option<(&'a [u8], Bytes)> {
+    stored.strip_prefix(&[USER])?;
+    let own = record(value.clone()).ok()?.value;
+    Some((&value[..value.len() - own.len()], own))
+}
+
 /// Returns true for an entry of the revision index that compaction made useless.
 pub(crate) fn is_expired(stored: &[u8], seq: Revision, compacted: Revision) -> bool {
     stored.first() == Some(&REVISION_INDEX) && seq < compacted

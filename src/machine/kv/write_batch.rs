@@ -11,7 +11,7 @@ use super::{
     txn::{Stop, TxnPlan, plan},
 };
 use crate::{
-    Bounds, KeyValue, Txn,
+    Bounds, KeyValue, LARGE_VALUE_BYTES, Txn,
     env::{
         rare,
         task::{spawn, yield_now},
@@ -25,9 +25,6 @@ use crate::{
 
 /// The number of changes after which the applier yields.
 const SLICE_CHANGES: usize = 1_024;
-
-/// The size from which on a value is not copied from the log, in bytes.
-const SHARED_BYTES_MIN: usize = 512;
 
 /// The origin of the values that are written.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -196,11 +193,7 @@ pub(crate) fn put_change(
     let mut bytes = match to {
         Some(kv) => {
             let head = mvcc::record_head(kv, *operation);
-            if source == ValueSource::Log && kv.value.len() >= SHARED_BYTES_MIN {
-                db.write_shared(&stored, revision, &head, &kv.value)
-            } else {
-                db.write_joined(&stored, revision, Some([&head, &kv.value]))
-            }
+            put_record(db, &stored, revision, (&head, &kv.value), source)
         }
         None => db.write_joined(&stored, revision, None),
     };
@@ -209,6 +202,31 @@ pub(crate) fn put_change(
         bytes += db.write_joined(&attached, revision, value.map(|value| [value, &[]]));
     }
     bytes
+}
+
+/// Writes a version of any keyspace, from a snapshot.
+pub(crate) fn put_received(db: &Db, stored: &[u8], seq: Revision, value: Option<&Bytes>) {
+    match value.and_then(|value| mvcc::split_record(stored, value)) {
+        Some((head, own)) => put_record(db, stored, seq, (head, &own), ValueSource::Transient),
+        None => db.write_joined(stored, seq, value.map(|value| [&value[..], &[]])),
+    };
+}
+
+/// Writes a user's value behind its numbers. A large one stays apart from them, so that the engine notices if it is repeated.
+fn put_record(
+    db: &Db,
+    stored: &[u8],
+    seq: Revision,
+    (head, value): (&[u8], &Bytes),
+    source: ValueSource,
+) -> usize {
+    match source {
+        _ if value.len() < LARGE_VALUE_BYTES => db.write_joined(stored, seq, Some([head, value])),
+        ValueSource::Log => db.write_shared(stored, seq, head, value),
+        ValueSource::Transient => {
+            db.write_shared(stored, seq, head, &Bytes::copy_from_slice(value))
+        }
+    }
 }
 
 /// Writes the place of a change into the revision index. Returns its size in bytes.

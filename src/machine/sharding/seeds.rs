@@ -12,7 +12,7 @@ use crate::{
     Bounds, MachineError, MachineResources, Members, Snapshot,
     config::Limits,
     env::{Disk, task::yield_now},
-    kv::mvcc,
+    kv::{mvcc, write_batch::put_received},
     lsm::{self, Db},
     raft::{Base, Membership},
     snapshot::stream::{Item, StreamReader},
@@ -109,7 +109,8 @@ impl ShardSeeds {
         let (revision, version) = (snapshot.revision(), snapshot.version());
         self._history = snapshot.history.hold();
         let is_whole = self.copied == 0 || !snapshot.skip_known(self.copied);
-        let mut round = self.begin_round(is_whole, version).await;
+        self.use_formats(version);
+        let mut round = self.begin_round(is_whole).await;
         while let Some(piece) = snapshot.next_piece(PIECE_BYTES).await? {
             self.add_piece(&mut round, &piece).await?;
             on_progress(piece.len());
@@ -120,11 +121,17 @@ impl ShardSeeds {
         Ok(())
     }
 
-    /// Begins a round, whose stream has all versions or the changes since the round before, at a cluster version.
-    pub(crate) async fn begin_round(&self, is_whole: bool, version: u32) -> SeedRound {
+    /// Lets the engines write the formats of a cluster version.
+    pub(crate) fn use_formats(&self, version: u32) {
+        self.engines
+            .values()
+            .for_each(|db| use_formats(db, version));
+    }
+
+    /// Begins a round, whose stream has all versions or the changes since the round before.
+    pub(crate) async fn begin_round(&self, is_whole: bool) -> SeedRound {
         let mut round = SeedRound::default();
         for (shard, db) in self.engines.iter().filter(|_| is_whole) {
-            use_formats(db, version);
             round.restores.insert(*shard, db.restore().await);
         }
         round
@@ -141,11 +148,12 @@ impl ShardSeeds {
             let Item::Version(key, seq, value) = item else {
                 continue;
             };
-            let value = value.as_deref();
-            let shard = self.map.shard_of(mvcc::concerned_key(&key, value));
+            let shard = self
+                .map
+                .shard_of(mvcc::concerned_key(&key, value.as_deref()));
             match (round.restores.get_mut(&shard), self.engines.get(&shard)) {
-                (Some(restore), _) => restore.add(&key, seq, value).await?,
-                (None, Some(db)) => _ = db.write_joined(&key, seq, value.map(|it| [it, &[]])),
+                (Some(restore), _) => restore.add(&key, seq, value.as_deref()).await?,
+                (None, Some(db)) => put_received(db, &key, seq, value.as_ref()),
                 (None, None) => {}
             }
         }

@@ -17,8 +17,8 @@ use super::{
 use crate::{
     MachineError, ResumePoint,
     codec::DecodeError,
-    kv::mvcc,
-    lsm::{self, Batch, Db, Seq, VersionedValue},
+    kv::{mvcc, write_batch::put_received},
+    lsm::{self, Db, Seq, VersionedValue},
     read::key_hash::KeyHash,
     state::{FIRST_REVISION, State},
     storage::{engine::MachineStorage, engine_options::use_formats},
@@ -40,7 +40,7 @@ pub struct Install {
 /// The place of the versions that arrive.
 enum Destination {
     /// Beside the machine's data, which they replace at the end.
-    Restore(Box<lsm::Restore>, ReplacedState),
+    Restore(Box<lsm::Restore>, ReplacedState, Db),
     /// Nowhere: the snapshot is only checked. The checksum is that of the users' keys.
     Audit(KeyHash),
     /// In the machine's data.
@@ -52,7 +52,7 @@ enum Destination {
         /// The machine's count of [`SnapshotReceiver::restarts`] when the transfer began.
         restarts: u64,
         /// The versions in the current chunk.
-        batch: Batch,
+        batch: Vec<(Bytes, Seq, Option<Bytes>)>,
     },
 }
 
@@ -94,7 +94,7 @@ impl SnapshotReceiver {
             since,
             applied: state.revision,
             restarts: self.restarts,
-            batch: Batch::new(),
+            batch: Vec::new(),
         }))
     }
 
@@ -111,13 +111,14 @@ impl SnapshotReceiver {
         if let Destination::Changes { applied, .. } = &mut install.destination {
             *applied = state.revision;
         }
-        if let Some(announced) = install.announced() {
-            use_formats(storage.db(), announced.version);
-        }
         install.add_chunk(chunk).await?;
-        if let Destination::Changes { batch, .. } = &mut install.destination {
-            storage.db().write(batch);
-            batch.clear();
+        if let (Destination::Changes { batch, .. }, Some((_, announced))) =
+            (&mut install.destination, &install.state)
+        {
+            use_formats(storage.db(), announced.version);
+            for (key, seq, value) in batch.drain(..) {
+                put_received(storage.db(), &key, seq, value.as_ref());
+            }
             if let Some((_, last)) = &install.last {
                 // Further changes of the last revision may follow.
                 self.received = self.received.max(last - 1);
@@ -168,7 +169,7 @@ impl SnapshotReceiver {
             return Err(chunks.bad("the snapshot ends before its end"));
         };
         let restore = match destination {
-            Destination::Restore(restore, _) => Some(restore),
+            Destination::Restore(restore, ..) => Some(restore),
             Destination::Changes { .. } => None,
             Destination::Audit(_) => unreachable!("an audit has no machine"),
         };
@@ -189,14 +190,18 @@ impl Install {
     /// Prepares to receive the whole state beside the data of an engine, which ends at a revision.
     pub(crate) async fn whole(db: &Db, revision: Revision) -> Self {
         let replaced = ReplacedState::new(db, revision);
-        Install::new(Destination::Restore(Box::new(db.restore().await), replaced))
+        Install::new(Destination::Restore(
+            Box::new(db.restore().await),
+            replaced,
+            db.clone(),
+        ))
     }
 
     /// Returns a key and a revision at which the snapshot has another value than the machine, which keeps its own.
     #[doc(hidden)]
     pub fn contradiction(&self) -> Option<&(Bytes, Revision)> {
         match &self.destination {
-            Destination::Restore(_, replaced) => replaced.contradiction.as_ref(),
+            Destination::Restore(_, replaced, _) => replaced.contradiction.as_ref(),
             Destination::Audit(_) | Destination::Changes { .. } => None,
         }
     }
@@ -270,11 +275,11 @@ impl Install {
                 self.check(&key, seq, value.as_ref())
                     .map_err(|what| self.chunks.bad(what))?;
                 match (&mut self.destination, &value) {
-                    (Destination::Restore(restore, replaced), Some(value)) => {
+                    (Destination::Restore(restore, replaced, _), Some(value)) => {
                         let value = replaced.choose(&key, seq, value.clone()).await;
                         restore.add(&key, seq, Some(&value)).await?;
                     }
-                    (Destination::Restore(restore, _), None) => {
+                    (Destination::Restore(restore, ..), None) => {
                         restore.add(&key, seq, None).await?
                     }
                     (Destination::Audit(hash), Some(value)) => {
@@ -287,10 +292,9 @@ impl Install {
                     }
                     (Destination::Audit(_), None) => {}
                     (Destination::Changes { applied, .. }, _) if seq <= *applied => {}
-                    (Destination::Changes { batch, .. }, Some(value)) => {
-                        batch.put(&key, seq, value)
+                    (Destination::Changes { batch, .. }, _) => {
+                        batch.push((key.clone(), seq, value))
                     }
-                    (Destination::Changes { batch, .. }, None) => batch.delete(&key, seq),
                 }
                 self.last = Some((key, seq));
                 Ok(())
@@ -312,6 +316,9 @@ impl Install {
         let state = State::decode(note.clone()).map_err(|error| self.chunks.bad(error))?;
         if self.chunks.at().is_some_and(|at| at != state.applied) {
             return Err(self.chunks.bad("the note of another entry"));
+        }
+        if let Destination::Restore(.., db) = &self.destination {
+            use_formats(db, state.version);
         }
         self.state = Some((note, state));
         Ok(())

@@ -103,7 +103,7 @@ impl StateRestore {
                     .await?;
             }
         }
-        let round = seeds.begin_round(true, since::SHARDS).await;
+        let round = seeds.begin_round(true).await;
         Ok(StateRestore {
             machine,
             install: Install::audit(),
@@ -115,7 +115,12 @@ impl StateRestore {
     pub async fn add_piece(&mut self, piece: &[u8]) -> Result<(), MachineError> {
         self.install.add_piece(piece).await?;
         match &mut self.shards {
-            Some((seeds, round)) => seeds.add_piece(round, piece).await,
+            Some((seeds, round)) => {
+                if let Some(state) = self.install.announced() {
+                    seeds.use_formats(state.version);
+                }
+                seeds.add_piece(round, piece).await
+            }
             None => Ok(()),
         }
     }

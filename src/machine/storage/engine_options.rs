@@ -1,6 +1,7 @@
 //! The settings of the storage engine below a state machine.
 
 use crate::{
+    LARGE_VALUE_BYTES,
     config::Limits,
     env::rare,
     kv::mvcc,
@@ -17,15 +18,12 @@ const BLOCKS_MIN: usize = 8;
 /// The seconds in which the scrub verifies a table of full size: by default a mebibyte per second.
 const SCRUB_S_PER_TABLE: usize = 64;
 
-/// The size from which on tables store values apart from their keys, in bytes.
-const SEPARATE_BYTES: usize = 512;
-
 /// Lets the engine write the formats that all members of a cluster of this version can read.
 pub(crate) fn use_formats(db: &Db, version: u32) {
     if version >= since::VALUE_BLOCKS {
         db.separate_values(rare::bound(
             "the size of separate values",
-            SEPARATE_BYTES,
+            LARGE_VALUE_BYTES,
             1,
         ));
     }

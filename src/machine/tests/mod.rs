@@ -21,6 +21,7 @@ mod power;
 mod prefetch;
 mod random;
 mod readers;
+mod repeated_values;
 mod resuming;
 mod sessions;
 mod snapshots;

@@ -256,6 +256,18 @@ fn a_node_starts_on_the_sample_with_repeated_values() {
     }
 }
 
+#[track_caller]
+fn assert_small(cluster: &Cluster) {
+    // It fails if a file is removed meanwhile, but still prints the sum.
+    let du = Command::new("du")
+        .arg("-sm")
+        .arg(cluster.data_dir(0))
+        .output();
+    let used = String::from_utf8(du.unwrap().stdout).unwrap();
+    let mebibytes: u64 = used.split_whitespace().next().unwrap().parse().unwrap();
+    assert!(mebibytes < 20, "2,500 versions have 48 MiB: {used}");
+}
+
 #[test]
 fn renewals_do_not_store_a_value_again() {
     let (mut cluster, mut redis) = start("resp-renewals", 1, &["--limit=memtable_bytes=1MiB"]);
@@ -270,11 +282,15 @@ fn renewals_do_not_store_a_value_again() {
             redis.send(&["EXPIRE|session|3600"; 50]);
             (0..50).for_each(|_| assert_eq!(redis.reply(), ":1"));
         }
+        assert_small(&cluster);
+        let place = cluster.dir().join("backups").display().to_string();
+        sicli(&cluster, &format!("backup save {place}"));
+        let restored = Cluster::reserve("resp-renewals-restored", 1);
+        let restore = ["backup", "restore", &place];
+        run(restored.sicli().args(restore).args(restored.arguments(0)));
+        assert_small(&restored);
     }
     cluster.kill(0);
-    let used = run(Command::new("du").arg("-sm").arg(cluster.data_dir(0)));
-    let mebibytes: u64 = used.split_whitespace().next().unwrap().parse().unwrap();
-    assert!(mebibytes < 20, "all versions together have 95 MiB: {used}");
     cluster.restart(0);
     assert_eq!(
         connect(&cluster, 0).succeed("GET|session"),
