@@ -174,8 +174,16 @@ impl Survey {
     ) -> Option<Salvage> {
         let durable = self.durable;
         let holes = self.holes.into_iter();
-        let mut damaged = holes.filter(|hole| hole.position < durable);
-        let first = damaged.next()?;
+        let mut damaged = holes.filter(|hole| hole.position < durable).peekable();
+        let mut first = damaged.next()?;
+        // Without the link of the next segment, the unused end of an intact one looks like a hole.
+        let link = first.segment.next().position(HEADER_BYTES as u64);
+        let is_between = |(position, _): &(u64, _)| (first.position..link).contains(position);
+        if let Some(second) = damaged.peek().filter(|hole| hole.position == link)
+            && !self.records.iter().any(is_between)
+        {
+            first.error = second.error.clone();
+        }
         let last = damaged
             .next_back()
             .map_or(first.position, |last| last.position);
