@@ -84,6 +84,13 @@ impl Comparison {
         self.told.retain(|member, _| is_kept(*member));
     }
 
+    /// Forgets the values after later entries than this one.
+    pub fn forget_after(&mut self, last: Index) {
+        for told in self.told.values_mut() {
+            told.retain(|index, _| *index <= last);
+        }
+    }
+
     /// Returns the last values of a member, in the order of the log.
     pub fn known(&self, member: NodeId) -> impl Iterator<Item = (Index, u64)> {
         let told = self.told.get(&member).into_iter().flatten();

@@ -20,7 +20,7 @@ use crate::{
     node::replica::{applier::ApplierJob, group::RaftGroup},
     raft::{Entry, Payload},
     rpc::{StateHash, StateReport, Trust},
-    types::{Index, NodeId},
+    types::{Index, NodeId, Term},
 };
 
 /// Hashes are compared at the multiples of this index. It limits the number of entries that are applied to a
@@ -79,6 +79,8 @@ pub(crate) struct ConsistencyCheck {
     present: Option<StateHash>,
     /// The time at which that hash is sent unless the state has changed, in microseconds.
     repeat_us: u64,
+    /// The term in which others have told their values beyond that state.
+    term: Term,
     /// The last report that was sent.
     reported: Option<StateReport>,
     /// The doubts that the applier has been told to record.
@@ -105,6 +107,7 @@ impl ConsistencyCheck {
             senders: BTreeSet::from_iter(doubts.is_unverified.then_some(None)),
             present: None,
             repeat_us: 0,
+            term: 0,
             reported: None,
             recorded: doubts,
             alarm_us: None,
@@ -124,6 +127,7 @@ impl ConsistencyCheck {
 
     /// Publishes the hashes of a batch of entries.
     pub fn applied(&mut self, group: &RaftGroup, batch: BatchHashes) {
+        self.follow_term(group);
         self.changed(batch.last, group.now_us());
         if let Some(index) = batch.scanned {
             self.verification.began(index, group.now_us());
@@ -144,6 +148,7 @@ impl ConsistencyCheck {
 
     /// Records that a snapshot has replaced the state, and tells the others before Raft does.
     pub fn installed(&mut self, group: &RaftGroup, installed: InstalledState) {
+        self.follow_term(group);
         let state = installed.state;
         if installed.is_contradicted {
             self.digests.doubt(state.index);
@@ -178,6 +183,7 @@ impl ConsistencyCheck {
         if is_of_other_epoch || !group.raft.membership().contains(from) {
             return;
         }
+        self.follow_term(group);
         (self.verification).heard(from, state.index, report, group.now_us());
         (group.raft).hold_unverified(from, report.is_some_and(|it| it.is_verifying));
         self.compare(group, from, state, report);
@@ -236,6 +242,17 @@ impl ConsistencyCheck {
         let is_needed = !is_alone || self.recorded != Doubts::default();
         if is_needed && group.is_leader() && !group.applier.cannot_apply() {
             self.verification.propose_if_due(group);
+        }
+    }
+
+    /// Forgets the values beyond this replica's state when a term begins. If a majority has lost entries, the new leader uses their
+    /// indexes again, and the old values would outvote every replica.
+    fn follow_term(&mut self, group: &RaftGroup) {
+        let term = group.raft.brief().term;
+        if std::mem::replace(&mut self.term, term) != term {
+            let applied = self.present.map_or(0, |state| state.index);
+            self.hashes.forget_after(applied);
+            self.digests.forget_after(applied);
         }
     }
 
