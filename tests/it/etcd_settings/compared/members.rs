@@ -9,6 +9,7 @@ use crate::{
         Place, Site,
         members::{add, initial_cluster, listed},
     },
+    resp::client::eventually,
     support::free_addresses,
 };
 
@@ -162,6 +163,9 @@ pub fn a_member_without_its_folder_begins_anew(site: &Site) {
     let a = Place::new("a");
     let first = site.serve(&a, "");
     site.insist(&a.client, "put key value");
+    // Our folder is written once the cluster version has risen, which may be after the first write.
+    let signs = ["a.etcd/member/wal", "a.etcd/MARKED"];
+    eventually(|| signs.iter().find(|it| site.0.join(it).exists()));
     first.stop();
     fs::remove_dir_all(site.0.join("a.etcd/member")).unwrap();
     let _process = site.serve(&a, "");
