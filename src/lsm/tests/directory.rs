@@ -103,7 +103,7 @@ async fn error_of_read(disk: &MemDisk) -> LsmError {
 #[test]
 fn a_damaged_version_is_damage_and_an_unknown_one_is_refused_by_name() {
     block_on(async {
-        for (path, supported) in [("db/manifest", 3), ("db/000000000001.table", 4)] {
+        for (path, supported) in [("db/manifest", 3), ("db/000000000001.table", 5)] {
             let (disk, _) = sample().await;
             let mut bytes = disk.contents(path).to_vec();
             let (is_table, end) = (path.ends_with("table"), bytes.len());

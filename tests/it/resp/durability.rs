@@ -272,7 +272,7 @@ fn assert_small(cluster: &Cluster) {
 fn renewals_do_not_store_a_value_again() {
     let (mut cluster, mut redis) = start("resp-renewals", 1, &["--limit=memtable_bytes=1MiB"]);
     let mut rng = sisyphus::rng::Rng::new(1);
-    let value = String::from_iter((0..20_000).map(|_| char::from(rng.between(48, 122) as u8)));
+    let value = String::from_iter((0..20_000).map(|_| char::from(rng.between(48, 90) as u8)));
     redis.expect(&format!("SET|session|{value}"), "+OK");
     for is_split in [false, true] {
         if is_split {
