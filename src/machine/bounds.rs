@@ -16,7 +16,7 @@ pub(super) const KEPT_BYTES_MAX: usize = 34_000_000;
 const _: () = assert!(KEPT_BYTES_MAX >= crate::config::VALUE_BYTES_MAX);
 
 /// The size from which on a value is stored apart from its key, and only once while it stays the same, in bytes. No outcome depends on it.
-pub const LARGE_VALUE_BYTES: usize = 512;
+pub const SEPARATE_VALUE_BYTES: usize = 512;
 
 /// Returns the size of the largest command that decides a transaction over several slots, in bytes.
 pub fn decision_bytes_max() -> usize {

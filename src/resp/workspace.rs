@@ -14,8 +14,8 @@ use crate::{
     database::may_be_stored,
     frame::{Fallible, RespFrame, error, unshared_bytes},
     machine::{
-        Access, Caller, ClusterSettings, Compare, Expiry, KeyRange, KeyValue, LARGE_VALUE_BYTES,
-        Op, Relation, Target, Txn,
+        Access, Caller, ClusterSettings, Compare, Expiry, KeyRange, KeyValue, Op, Relation,
+        SEPARATE_VALUE_BYTES, Target, Txn,
     },
     memory::Reservation,
     meter::{Shortage, UnitAbort, WorkMeter},
@@ -323,7 +323,7 @@ impl Workspace {
 
     /// Returns true if a write can leave out these bytes: an earlier step or a condition ensures that the key has them.
     fn is_kept(&self, key: &Bytes, bytes: &Bytes) -> bool {
-        if !self.loaded.can_keep_values || bytes.len() < LARGE_VALUE_BYTES {
+        if !self.loaded.can_keep_values || bytes.len() < SEPARATE_VALUE_BYTES {
             return false;
         }
         match (self.earlier.get(key), self.loaded.kvs.get(key)) {

@@ -11,7 +11,7 @@ use super::{
     txn::{Stop, TxnPlan, plan},
 };
 use crate::{
-    Bounds, KeyValue, LARGE_VALUE_BYTES, Txn,
+    Bounds, KeyValue, SEPARATE_VALUE_BYTES, Txn,
     env::{
         rare,
         task::{spawn, yield_now},
@@ -221,7 +221,9 @@ fn put_record(
     source: ValueSource,
 ) -> usize {
     match source {
-        _ if value.len() < LARGE_VALUE_BYTES => db.write_joined(stored, seq, Some([head, value])),
+        _ if value.len() < SEPARATE_VALUE_BYTES => {
+            db.write_joined(stored, seq, Some([head, value]))
+        }
         ValueSource::Log => db.write_shared(stored, seq, head, value),
         ValueSource::Transient => {
             db.write_shared(stored, seq, head, &Bytes::copy_from_slice(value))

@@ -1,7 +1,7 @@
 //! The settings of the storage engine below a state machine.
 
 use crate::{
-    LARGE_VALUE_BYTES,
+    SEPARATE_VALUE_BYTES,
     config::Limits,
     env::rare,
     kv::mvcc,
@@ -23,7 +23,7 @@ pub(crate) fn use_formats(db: &Db, version: u32) {
     if version >= since::VALUE_BLOCKS {
         db.separate_values(rare::bound(
             "the size of separate values",
-            LARGE_VALUE_BYTES,
+            SEPARATE_VALUE_BYTES,
             1,
         ));
     }
