@@ -248,7 +248,7 @@ impl ConsistencyCheck {
     /// Forgets the values beyond this replica's state when a term begins. If a majority has lost entries, the new leader uses their
     /// indexes again, and the old values would outvote every replica.
     fn follow_term(&mut self, group: &RaftGroup) {
-        let term = group.raft.brief().term;
+        let term = group.raft.term();
         if std::mem::replace(&mut self.term, term) != term {
             let applied = self.present.map_or(0, |state| state.index);
             self.hashes.forget_after(applied);
