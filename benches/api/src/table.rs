@@ -17,8 +17,12 @@ impl WorkloadResult {
     /// Returns one figure for each row.
     pub fn metrics(&self) -> impl Iterator<Item = &Figure> {
         let rounds = || self.sizes.iter().flatten();
+        let longest_of = |side: usize| {
+            let runs = rounds().map(|round| &round[side]);
+            runs.filter(|it| !it.is_empty()).max_by_key(|it| it.len())
+        };
         let side = usize::from(self.baseline != Baseline::Etcd);
-        let longest = rounds().map(|round| &round[side]).max_by_key(|it| it.len());
+        let longest = longest_of(side).or_else(|| longest_of(1 - side));
         let has_elections = rounds()
             .flatten()
             .flatten()
