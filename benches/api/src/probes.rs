@@ -6,12 +6,13 @@
 use std::{
     io::{Read, Write},
     net::TcpStream,
+    path::PathBuf,
     sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel},
     thread::{JoinHandle, spawn},
     time::Duration,
 };
 
-use crate::{Figure, Result, cluster::Cluster, figure, load::p99_ms};
+use crate::{Figure, Result, cluster::Cluster, figure, load::p99_ms, usage::thread_cpu};
 
 /// The pause between two probes of a node.
 const INTERVAL: Duration = Duration::from_millis(5);
@@ -55,23 +56,17 @@ fn probe(endpoint: &str, pid: u32, stopped: &Receiver<()>) -> Result<Vec<Duratio
     let mut stream = TcpStream::connect(endpoint)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     let request = format!("HEAD /livez HTTP/1.1\r\nHost: {endpoint}\r\n\r\n");
+    let main_thread = PathBuf::from(format!("/proc/{pid}"));
     let (mut delays, mut response) = (Vec::new(), [0; 1_024]);
     while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
-        let before = thread_cpu(pid)?;
+        let before = thread_cpu(&main_thread)?;
         stream.write_all(request.as_bytes())?;
         let length = stream.read(&mut response)?;
-        delays.push(thread_cpu(pid)? - before);
+        delays.push(thread_cpu(&main_thread)? - before);
         let response = String::from_utf8_lossy(&response[..length]);
         if !response.starts_with("HTTP/1.1 200") {
             return Err(format!("a probe has failed: {response}").into());
         }
     }
     Ok(delays)
-}
-
-fn thread_cpu(pid: u32) -> Result<Duration> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/schedstat"))?;
-    Ok(Duration::from_nanos(
-        stat.split(' ').next().unwrap_or_default().parse()?,
-    ))
 }

@@ -1,6 +1,12 @@
 //! The resources that processes have used, as Linux counts them.
 
-use std::{collections::HashMap, fs, ops::Range, path::PathBuf, time::Instant};
+use std::{
+    collections::HashMap,
+    fs,
+    ops::Range,
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
 
 use crate::{
     Figure, Result,
@@ -90,8 +96,8 @@ impl ThreadTimes {
     /// Reads the times.
     pub fn of(pids: &[u32]) -> ThreadTimes {
         let time = |thread: PathBuf| {
-            let stat = fs::read_to_string(thread.join("schedstat")).ok()?;
-            Some((thread, number_in(&stat, "")))
+            let used = thread_cpu(&thread).ok()?;
+            Some((thread, used.as_nanos() as f64))
         };
         ThreadTimes(
             pids.iter()
@@ -110,6 +116,13 @@ impl ThreadTimes {
             .map(|(thread, ns)| ns - earlier.0.get(thread).unwrap_or(&0.0));
         used.sum::<f64>() / 1e6
     }
+}
+
+/// Returns the CPU time of the thread with this directory in `/proc`.
+pub fn thread_cpu(thread: &Path) -> Result<Duration> {
+    let stat = fs::read_to_string(thread.join("schedstat"))?;
+    let nanoseconds = stat.split(' ').next().unwrap_or_default().parse()?;
+    Ok(Duration::from_nanos(nanoseconds))
 }
 
 /// Returns the directories of the present threads of a process.
