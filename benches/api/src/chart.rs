@@ -2,7 +2,7 @@
 
 use crate::{
     Figure,
-    table::{WorkloadResult, ratio},
+    table::{RoundFigures, WorkloadResult, ratio},
     workloads::Baseline,
 };
 
@@ -82,18 +82,34 @@ fn bars(
     top: f64,
 ) -> impl Iterator<Item = String> {
     let height = BARS_HEIGHT / result.sizes.len() as f64;
-    result.sizes.iter().enumerate().filter_map(move |(size, rounds)| {
-        let advantage = |metric: &Figure| {
-            let doublings = ratio(rounds, metric)?.log2();
-            Some(if metric.is_rate() { doublings } else { -doublings })
-        };
-        let advantages = result.metrics().filter(|it| shows(it)).filter_map(advantage);
-        let least = advantages.reduce(f64::min)?;
+    let bar = move |(size, rounds): (usize, &Vec<RoundFigures>)| {
+        let metrics = result.metrics().filter(|it| shows(it));
+        let least = metrics
+            .filter_map(|it| advantage(rounds, it))
+            .reduce(f64::min)?;
         let width = DOUBLING_WIDTH * least.abs().min(DOUBLINGS_MAX.into());
-        let (x, colour) = if least < 0.0 { (middle - width, "darkorange") } else { (middle, "steelblue") };
+        let (x, colour) = if least < 0.0 {
+            (middle - width, "darkorange")
+        } else {
+            (middle, "steelblue")
+        };
         let y = top + height * size as f64;
         let opacity = if size == 0 { 1.0 } else { 0.5 };
-        Some(format!(r#"<rect x="{x:.1}" y="{y:.1}" width="{width:.1}" height="{height:.1}" fill="{colour}" opacity="{opacity}"/>"#))
+        let area = format!(r#"x="{x:.1}" y="{y:.1}" width="{width:.1}" height="{height:.1}""#);
+        Some(format!(
+            r#"<rect {area} fill="{colour}" opacity="{opacity}"/>"#
+        ))
+    };
+    result.sizes.iter().enumerate().filter_map(bar)
+}
+
+/// Returns the number of doublings by which SisyphusDB is better.
+fn advantage(rounds: &[RoundFigures], metric: &Figure) -> Option<f64> {
+    let doublings = ratio(rounds, metric)?.log2();
+    Some(if metric.is_rate() {
+        doublings
+    } else {
+        -doublings
     })
 }
 
