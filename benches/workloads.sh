@@ -4,8 +4,8 @@
 # compared with its floor, which only sends its messages and makes its syncs. Further arguments go to the program (see --help).
 #
 #   benches/workloads.sh                          builds what it needs, then takes several hours
-#   benches/workloads.sh --only kubernetes --scale 1 --seconds 15    the short form
-#   benches/workloads.sh --only mix --scale 1 --seconds 5 --counts   as root, with Debian's bpftrace and libc6-dbg
+#   benches/workloads.sh --only kubernetes --scale 1 --seconds 5     the short form
+#   benches/workloads.sh --only mix --scale 1 --seconds 2 --counts   as root, with Debian's bpftrace and libc6-dbg
 #   benches/workloads.sh --only watch --scale 1
 #   ETCD=/opt/etcd/etcd BIN=target/dist benches/workloads.sh    without building
 set -euo pipefail

@@ -40,6 +40,9 @@ const WRITERS: usize = 50;
 /// The number of updates per second of all clients together.
 pub const UPDATES_PER_S: f64 = 1_000.0;
 
+/// The mix lasts as long as so many other loads, so that it includes a compaction.
+pub const MIX_LOADS: u32 = 3;
+
 /// The p99 until the event that a rate within the capacity must keep, in milliseconds.
 const CAPACITY_P99_MS: f64 = 250.0;
 
@@ -88,13 +91,16 @@ fn key(object: usize) -> String {
 /// Measures the mix. Latencies count from the time at which a request was due.
 pub async fn mix(store: &Store, size: Size) -> Result<Vec<Figure>> {
     let mix = Mix::prepare(store, size).await?;
-    let mut figures = mix.run(UPDATES_PER_S, size.load, None).await?;
+    let mut figures = mix.run(UPDATES_PER_S, size.load * MIX_LOADS, None).await?;
     figures.extend([
         figure("p99 of updates", "ms", p99_ms(mix.updates.take())),
         figure("p99 until the event", "ms", p99_ms(mix.events.take())),
     ]);
     for event in size.counted {
-        figures.extend(mix.run(UPDATES_PER_S, size.load, Some(event)).await?);
+        figures.extend(
+            mix.run(UPDATES_PER_S, size.load * MIX_LOADS, Some(event))
+                .await?,
+        );
     }
     Ok(figures)
 }
@@ -104,7 +110,7 @@ pub async fn capacity(store: &Store, size: Size) -> Result<Vec<Figure>> {
     let mix = Mix::prepare(store, size).await?;
     let keeps_up = async |rate: f64| -> Result<bool> {
         mix.compact_all().await?;
-        mix.run(rate, size.load / 3, None).await?;
+        mix.run(rate, size.load, None).await?;
         // The events of the last updates may be missing, if those are late.
         let p99 = p99_ms(mix.events.take()).max(p99_ms(mix.updates.take()));
         Ok(p99 < CAPACITY_P99_MS)

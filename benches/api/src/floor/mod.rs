@@ -19,7 +19,12 @@ use std::{
 
 use self::link::{FloorLink, FloorMessage, receive};
 pub use self::node::serve;
-use crate::{Figure, Result, Size, cluster::NODES, kubernetes::UPDATES_PER_S, usage::LoadMeter};
+use crate::{
+    Figure, Result, Size,
+    cluster::NODES,
+    kubernetes::{MIX_LOADS, UPDATES_PER_S},
+    usage::LoadMeter,
+};
 
 /// The first argument with which this program is a node of the floor.
 pub const NODE_ARGUMENT: &str = "--floor-node";
@@ -49,7 +54,7 @@ pub fn measure(dir: &Path, size: Size) -> Result<Vec<Figure>> {
     // The first update shows that all logs are ready.
     update(&mut links, 1)?;
     let pids = Vec::from_iter(nodes.0.iter().map(Child::id));
-    let count = (UPDATES_PER_S * size.load.as_secs_f64()) as usize;
+    let count = (UPDATES_PER_S * (size.load * MIX_LOADS).as_secs_f64()) as usize;
     let mut figures = Vec::new();
     for counted in once(None).chain(size.counted.iter().map(Some)) {
         let meter = LoadMeter::start(&pids, counted)?;
