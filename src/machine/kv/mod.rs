@@ -37,6 +37,7 @@
 
 mod compare;
 pub(crate) mod cursor;
+mod kept_values;
 pub(crate) mod keyspace;
 pub(crate) mod latest_keys;
 pub(crate) mod mvcc;

@@ -236,12 +236,6 @@ pub(crate) fn detach(mut kv: KeyValue) -> KeyValue {
     kv
 }
 
-/// Returns the value that a put stores: its own, or else that of the previous version.
-pub(super) fn value_of_put(own: Option<&Bytes>, previous: Option<&KeyValue>) -> Bytes {
-    let kept = || Some(detach(previous?.clone()).value);
-    own.cloned().or_else(kept).unwrap_or_default()
-}
-
 /// Reads a user's key as it is at a revision.
 pub(crate) async fn read(
     db: Keyspace<'_>,

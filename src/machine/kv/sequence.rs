@@ -12,6 +12,7 @@ use bytes::Bytes;
 
 use super::{
     cursor::{Change, TxnOverlay},
+    kept_values::KeptBytes,
     mvcc,
     txn::Stop,
     write_batch::KeyWriter,
@@ -89,12 +90,17 @@ impl KeyWriter {
             return Ok(None);
         }
         let (mut keys, mut steps) = (BTreeMap::<&Bytes, Option<KeyValue>>::new(), Vec::new());
+        let mut kept = KeptBytes::default();
         for step in &txn.success {
             let revision = state.revision + 1 + steps.len() as Revision;
             let mut changes = TxnOverlay::new();
             for (key, content) in writes_of(step).iter().filter_map(effect_of) {
                 let keeps_value = matches!(content, Some((None, _)));
                 let latest = || self.latest(key).filter(|_| !keeps_value).map(Some);
+                let earlier_value = keys
+                    .get(key)
+                    .filter(|_| keeps_value)
+                    .and_then(|kv| Some(kv.as_ref()?.value.clone()));
                 let before = match keys.remove(key).or_else(latest) {
                     Some(known) => known,
                     None => {
@@ -107,14 +113,22 @@ impl KeyWriter {
                 if let Some((_, id)) = content.filter(|(_, id)| !state.leases.can_have_keys(*id)) {
                     return Err(Refusal::LeaseNotFound(id).into());
                 }
-                let to = content.map(|(value, lease)| KeyValue {
-                    key: key.clone(),
-                    create_revision: before.as_ref().map_or(revision, |kv| kv.create_revision),
-                    mod_revision: revision,
-                    version: before.as_ref().map_or(1, |kv| kv.version + 1),
-                    lease,
-                    value: mvcc::value_of_put(value, before.as_ref()),
-                });
+                let to = match content {
+                    Some((value, lease)) => Some(KeyValue {
+                        key: key.clone(),
+                        create_revision: before.as_ref().map_or(revision, |kv| kv.create_revision),
+                        mod_revision: revision,
+                        version: before.as_ref().map_or(1, |kv| kv.version + 1),
+                        lease,
+                        // The value of an earlier step is shared, and takes no further memory.
+                        value: kept.value_of_put(
+                            value.or(earlier_value.as_ref()),
+                            before.as_ref(),
+                            bounds,
+                        )?,
+                    }),
+                    None => None,
+                };
                 keys.insert(key, to.clone());
                 let change = Change {
                     operation: changes.len() as u32,

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::{
     compare::holds,
     cursor::{Change, Cursor, TxnOverlay},
+    kept_values::KeptBytes,
     keyspace::Keyspace,
     latest_keys::LatestKeys,
     mvcc,
@@ -83,7 +84,7 @@ pub(crate) async fn plan(
         leases,
         overlay: TxnOverlay::new(),
         reply_bytes: 0,
-        kept_bytes: 0,
+        kept: KeptBytes::default(),
         reads: 0,
         steps: 0,
         slices,
@@ -116,8 +117,7 @@ struct TxnRun<'a> {
     overlay: TxnOverlay,
     /// The size of the results so far, in bytes.
     reply_bytes: usize,
-    /// The size of the stored values that puts have kept.
-    kept_bytes: usize,
+    kept: KeptBytes,
     /// The number of stored keys that ranges and deletions have read.
     reads: u64,
     /// The number of conditions and operations so far.
@@ -277,13 +277,10 @@ impl TxnRun<'_> {
             mod_revision: revision,
             version: previous.as_ref().map_or(1, |kv| kv.version + 1),
             lease: lease.unwrap_or(lease_before),
-            value: mvcc::value_of_put(value, previous.as_ref()),
+            value: self
+                .kept
+                .value_of_put(value, previous.as_ref(), self.bounds)?,
         };
-        self.kept_bytes += value.map_or(kv.value.len(), |_| 0);
-        if self.kept_bytes > self.bounds.kept_bytes_max {
-            let bytes_max = self.bounds.kept_bytes_max as u64;
-            return Err(Refusal::ReplyTooLarge { bytes_max }.into());
-        }
         self.change(key.clone(), Some(kv), lease_before)?;
         let previous = previous.filter(|_| want_previous);
         previous.iter().try_for_each(|kv| self.answer(kv))?;

@@ -72,3 +72,19 @@ fn a_transaction_keeps_only_so_many_bytes_from_cluster_version_5_on() {
         }
     });
 }
+
+#[test]
+fn a_sequence_has_the_same_bound_and_counts_each_stored_value_once() {
+    block_on(async {
+        let mut bench = at_version(since::REPEATED_VALUES).await;
+        for key in ["a", "b"] {
+            let value = Bytes::from(vec![7; 17 << 20]);
+            bench.ops(vec![Op::put(bytes(key), value)]).await;
+        }
+        let sequence = |keys: [_; 2]| Request::Sequence(always(keys.map(keep).into()));
+        bench.request(sequence(["a", "a"])).await.unwrap();
+        let refusal = bench.request(sequence(["a", "b"])).await.unwrap_err();
+        assert!(refusal.to_string().contains("fewer keys"), "{refusal}");
+        assert_eq!(bench.machine.revision(), 5);
+    });
+}
