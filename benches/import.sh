@@ -6,7 +6,7 @@
 #   benches/import.sh                      builds what it needs, takes about five minutes
 #   KEYS=100000 VALUE_BYTES=100 ROUNDS=1 BIN=target/dist benches/import.sh
 #
-# Requires etcd, etcdctl, etcdutl (3.5 or newer) and curl. Stops all processes and removes all data at the end, even
+# Requires etcd, curl, and etcdctl; from 3.6 on also etcdutl. Stops all processes and removes all data at the end, even
 # after an error.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -27,9 +27,11 @@ end() {
 trap 'end; rm -rf "$work"' EXIT
 trap 'exit 130' INT TERM
 need_ports 8
-for tool in etcd etcdctl etcdutl curl; do
+for tool in etcd etcdctl curl; do
     command -v "$tool" >/dev/null || fail "$tool is not installed"
 done
+restorer=etcdutl
+command -v etcdutl >/dev/null || restorer=etcdctl
 
 theirs=127.0.0.1:$(port 7) peer=http://127.0.0.1:$(port 6)
 start_etcd() { # data directory
@@ -76,6 +78,7 @@ row() { # name, file with lines "first_ms second_ms"
 }
 
 echo "machine: $(nproc) cores, $(uname -sr), one synced 4 KiB write takes $(sync_ms) ms in $DIR"
+echo "$(etcd --version | sed -n 1p); $("$restorer" version | sed -n 1p)"
 for value_bytes in $VALUE_BYTES; do
     start_etcd "$work/filled"
     fill "$value_bytes"
@@ -98,7 +101,7 @@ for value_bytes in $VALUE_BYTES; do
         rm -rf "$work/ours"
 
         begun=$(now_ms)
-        etcdutl snapshot restore "$work/snapshot.db" --data-dir "$work/restored" \
+        "$restorer" snapshot restore "$work/snapshot.db" --data-dir "$work/restored" \
             --initial-advertise-peer-urls "$peer" --initial-cluster "default=$peer" >"$work/restore.log" 2>&1
         written=$(now_ms)
         start_etcd "$work/restored"
@@ -107,5 +110,5 @@ for value_bytes in $VALUE_BYTES; do
         rm -rf "$work/restored"
     done
     row "sisyphus import, serve" "$work/ours.rounds"
-    row "etcdutl snapshot restore, etcd" "$work/theirs.rounds"
+    row "$restorer snapshot restore, etcd" "$work/theirs.rounds"
 done
