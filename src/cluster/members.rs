@@ -115,6 +115,12 @@ impl Member {
             supported_version: 0,
         }
     }
+
+    /// Returns true if its peer URL has this host and port. With either scheme they reach the same process.
+    pub(crate) fn listens_at(&self, url: &Endpoint) -> bool {
+        let own = self.peer.as_ref();
+        own.is_some_and(|own| own.host() == url.host() && own.port == url.port)
+    }
 }
 
 impl Members {
@@ -222,8 +228,12 @@ impl Members {
         if let Some(other) = others().find(has_name) {
             return Err(MembersError::NameTaken(member.name, other.id));
         }
-        if let Some(peer) = &member.peer
-            && let Some(other) = others().find(|other| other.peer.as_ref() == Some(peer))
+        // A list of release 0.3 can have one address with both schemes, so a member may keep its URL in any case.
+        let keeps_url = self
+            .get(member.id)
+            .is_some_and(|old| old.peer == member.peer);
+        if let Some(peer) = member.peer.as_ref().filter(|_| !keeps_url)
+            && let Some(other) = others().find(|other| other.listens_at(peer))
         {
             return Err(MembersError::PeerTaken(peer.clone(), other.id));
         }

@@ -125,9 +125,10 @@ fn update(mut members: Members, member: Member) -> Result<MembershipPlan, AdminE
 /// Takes the peer URL of a member that has started away from another one. Members that restart together may exchange their
 /// addresses. The other one publishes its own URL as soon as it has started.
 fn release_url(members: &mut Members, owner: &Member) -> Result<(), MembersError> {
+    let has_url = |other: &Member| owner.peer.iter().any(|url| other.listens_at(url));
     let other = members
         .iter()
-        .find(|other| other.id != owner.id && other.peer == owner.peer);
+        .find(|other| other.id != owner.id && has_url(other));
     match other.cloned() {
         Some(other) => members.put(Member {
             peer: None,
@@ -238,7 +239,7 @@ fn replace(
         _ => old,
     };
     for id in [old, predecessor] {
-        let holder = members.get(id).filter(|it| it.peer.as_ref() == Some(&peer));
+        let holder = members.get(id).filter(|it| it.listens_at(&peer));
         if let Some(holder) = holder.cloned() {
             members.put(Member {
                 peer: None,

@@ -380,7 +380,7 @@ pub(super) fn login(text: &str) -> Result<Login, &'static str> {
 
 fn address(text: &str) -> Result<String, String> {
     match text.parse::<Endpoint>() {
-        Ok(endpoint) if endpoint.port > 0 => Ok(endpoint.authority()),
+        Ok(endpoint) if endpoint.port > 0 => Ok(text.to_owned()),
         _ => Err("expected host:port, for example db4.internal:2380".to_owned()),
     }
 }

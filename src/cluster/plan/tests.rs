@@ -360,3 +360,30 @@ fn a_replaced_member_stays_reachable_at_a_url_that_nobody_takes() {
     let again = plan_at(replace(5, "c:1"), &roster, &[], &[]).unwrap();
     assert_eq!(member(&again, 3).peer, None);
 }
+
+#[test]
+fn an_address_belongs_to_one_member_whatever_its_scheme() {
+    let peer = url("https://c:1");
+    let add = AdminCommand::Add {
+        name: "new".into(),
+        peer: peer.clone(),
+        learner: true,
+    };
+    let relocate = |id| AdminCommand::Move {
+        id: NodeId(id),
+        peer: peer.clone(),
+    };
+    for command in [add, relocate(2)] {
+        assert!(rejection(planned(command)).1.contains("Peer URLs"));
+    }
+    assert_eq!(
+        member(&planned(relocate(3)).unwrap(), 3).peer.as_ref(),
+        Some(&peer)
+    );
+    let replace = AdminCommand::Replace {
+        old: NodeId(3),
+        name: "new".into(),
+        peer,
+    };
+    assert_eq!(member(&planned(replace).unwrap(), 3).peer, None);
+}
