@@ -30,8 +30,8 @@ pub(super) const ATTEMPTS_MAX: u32 = 60;
 /// of the member to replace.
 pub(super) const PAUSE: Duration = Duration::from_secs(1);
 
-const LOGIN_REMEDY: &str =
-    "start this node with --join-user-file, or add it with `sicli cluster add` at its peer address";
+const LOGIN_REMEDY: &str = "start this node with --join-user-file, or register its peer address with `sicli cluster add`; \
+     after the loss of its disk, with `sicli cluster replace`";
 
 /// Joins the cluster of the members at `addresses`.
 pub(super) async fn join(

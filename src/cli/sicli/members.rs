@@ -158,7 +158,7 @@ fn describe(member: &Member) -> String {
 
 fn start_hint(member: &Member) -> String {
     format!(
-        "start it on an empty data directory with `sisyphus serve --name {} --join GRPC_ADDRESS_OF_A_MEMBER …`",
+        "start it on an empty data directory with `sisyphus serve --name {} --join CLIENT_ADDRESS_OF_A_MEMBER …`",
         member.name
     )
 }
