@@ -258,6 +258,11 @@ impl<'a> UnitEvaluator<'a> {
                 match read.await {
                     Ok(found) => (found.kvs, found.settings, found.has_deadlines),
                     Err(_) if !is_covered => return Ok(Err(used_bytes)),
+                    Err(RequestError::Refused(Refusal::ReplyTooLarge { bytes_max })) => {
+                        return Err(RequestError::Invalid(format!(
+                            "more than {bytes_max} bytes of values would be read at once: use fewer keys"
+                        )));
+                    }
                     Err(error) => return Err(error),
                 }
             }
