@@ -45,7 +45,8 @@ pub enum AdminCommand {
         /// The id of its data directory; 0 if it has none yet. The command is rejected if the member has
         /// published another one.
         data_dir_id: u64,
-        /// The newest cluster version that it supports; 0 if it has not started yet.
+        /// The newest cluster version that it supports; 0 if it has not started yet, or has moved. With version 5 or later,
+        /// a member that has run keeps its listed peer URL.
         supported_version: u32,
     },
     /// Adds a node in place of a member that is gone or has lost its data. Once the new node has caught up, it

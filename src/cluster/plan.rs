@@ -16,6 +16,10 @@ use crate::{
 /// transit at any time.
 const LAG_MAX: Index = 1_000;
 
+/// The cluster version from which on a member announces its version and its move in separate introductions. The former repeats the URL
+/// that the member has read, which would undo a `member update` that was committed meanwhile.
+const SEPARATE_MOVES: u32 = 5;
+
 /// The leader's knowledge on which a plan is based.
 pub struct LeaderView<'a> {
     /// The applied membership, with no change in progress.
@@ -79,10 +83,11 @@ pub fn plan(command: AdminCommand, leader: &LeaderView<'_>) -> Result<Membership
                 let kind = AdminErrorKind::Impossible;
                 return Err(AdminError::new(kind, CERTIFICATE_REQUIRED));
             }
+            let keeps_url = known.data_dir_id != 0 && supported_version >= SEPARATE_MOVES;
             let member = Member {
                 id,
                 name,
-                peer: Some(peer),
+                peer: known.peer.clone().filter(|_| keeps_url).or(Some(peer)),
                 client: Some(client),
                 started: true,
                 data_dir_id: data_dir_id.max(known.data_dir_id),
@@ -152,7 +157,7 @@ fn check_data_dir(known: &Member, first: bool, data_dir_id: u64) -> Result<(), A
     Ok(())
 }
 
-/// Rejects a node whose software is older than the cluster. 0 stands for a node that has not started yet.
+/// Rejects a node whose software is older than the cluster. 0 stands for a node that announces no version.
 fn check_version(id: NodeId, supported: u32, cluster: u32) -> Result<(), AdminError> {
     if supported == 0 || supported >= cluster {
         return Ok(());

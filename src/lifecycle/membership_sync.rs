@@ -15,10 +15,11 @@ use super::{
     bootstrap::{Dialer, LocalMember, ask_at_peer_port, ask_members, founder_addresses},
     corruption_alarms::CorruptionAlarms,
     identity_watch::watch_identity,
+    own_entry::{introduction, published},
     stateful_set::PeerPorts,
 };
 use crate::{
-    cluster::{AdminCommand, ClusterView, Directory, Member, Members, Roster},
+    cluster::{ClusterView, Directory, Member, Members, Roster},
     config::Config,
     env::{
         Clock,
@@ -240,8 +241,8 @@ impl MembershipSync {
         let election = limits.election_timeout();
         let context = gateway.context((election * PUBLISH_ELECTIONS).max(PUBLISH_TIMEOUT_MIN));
         let context = context.for_caller(machine::Caller::Cluster);
-        let entry = match source {
-            PeerUrlSource::Configuration => own.clone(),
+        let command = match source {
+            PeerUrlSource::Configuration => introduction(own, &gateway.members()),
             // The node's own list may lack an update that was made while it was down.
             PeerUrlSource::List => {
                 let roster = gateway.roster(Consistency::Linearizable, &context).await?;
@@ -250,10 +251,10 @@ impl MembershipSync {
                 if roster.members.get(own.id) == Some(&entry) {
                     return Ok(());
                 }
-                entry
+                introduction(&entry, &roster.members)
             }
         };
-        if let Some(command) = introduction(&entry) {
+        if let Some(command) = command {
             gateway.admin(&command, &context).await?;
         }
         Ok(())
@@ -418,33 +419,4 @@ async fn follow_dismissal(host: Node, directory: Directory, clock: Clock) {
             return host.dismiss(&reason).await;
         }
     }
-}
-
-/// Returns this node as the member list should contain it. `None` if its configured addresses are invalid, which the
-/// check of the configuration excludes.
-fn published(config: &Config, local: &LocalMember, supported_version: u32) -> Option<Member> {
-    let own = config.member();
-    let (peer, client) = config.urls(&own.peer, &own.client)?;
-    Some(Member {
-        id: local.node,
-        name: own.name,
-        peer: Some(peer),
-        client: Some(client),
-        started: true,
-        data_dir_id: local.data_dir_id,
-        supported_version,
-    })
-}
-
-/// Returns the command that publishes a member.
-fn introduction(own: &Member) -> Option<AdminCommand> {
-    Some(AdminCommand::Introduce {
-        id: own.id,
-        name: own.name.clone(),
-        peer: own.peer.clone()?,
-        client: own.client.clone()?,
-        first: false,
-        data_dir_id: own.data_dir_id,
-        supported_version: own.supported_version,
-    })
 }

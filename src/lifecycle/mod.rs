@@ -24,6 +24,7 @@ mod identity_watch;
 mod join;
 mod log_archiver;
 mod membership_sync;
+mod own_entry;
 mod peer_url_source;
 mod scheduled_backups;
 mod start_error;

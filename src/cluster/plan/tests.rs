@@ -387,3 +387,22 @@ fn an_address_belongs_to_one_member_whatever_its_scheme() {
     };
     assert_eq!(member(&planned(replace).unwrap(), 3).peer, None);
 }
+
+#[test]
+fn announcing_a_version_does_not_undo_a_move() {
+    let introduce = |peer, supported_version| AdminCommand::Introduce {
+        id: NodeId(3),
+        name: "c".into(),
+        peer: url(peer),
+        client: url("c:9"),
+        first: false,
+        data_dir_id: 7,
+        supported_version,
+    };
+    let mut roster = roster();
+    roster.members = planned(introduce("c:2", 4)).unwrap().members;
+    for (version, listed) in [(5, "c:2"), (4, "c:1"), (0, "c:1")] {
+        let plan = plan_at(introduce("c:1", version), &roster, &[], &[]).unwrap();
+        assert_eq!(member(&plan, 3).peer, Some(url(listed)), "{version}");
+    }
+}
