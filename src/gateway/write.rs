@@ -7,7 +7,7 @@ use crate::{
     env::{rare, task::timeout},
     machine::{
         AuthError, CALLERS_VERSION, Caller, Command, Refusal, Reply, Request, ShardSet, Txn, since,
-        single_slot, slot_of,
+        single_slot, slot_of, tag_of_command,
     },
     node::{RequestError, WriteResult},
     types::{Revision, ShardId, Term},
@@ -101,7 +101,7 @@ impl Gateway {
         let version = self.host.cluster_version(SHARD);
         let caller = context.caller.clone().at_version(version);
         let omits_caller = caller != context.caller;
-        let command = Command {
+        let mut command = Command {
             id: context.identity.map(|identity| identity.id),
             session_start: context
                 .identity
@@ -160,7 +160,18 @@ impl Gateway {
             if !is_retryable || !self.pause(context).await {
                 return Err(with_doubt(error, doubt));
             }
+            command = self.with_new_tag(command);
         }
+    }
+
+    /// Returns the command of the next attempt. The log may have a declined entry with the tag of the last one, whose "not done"
+    /// would answer the next attempt even if that is executed.
+    fn with_new_tag(&self, command: Bytes) -> Bytes {
+        if tag_of_command(&command).is_none() {
+            return command;
+        }
+        let decoded = Command::decode(command).expect("this node has encoded it");
+        decoded.encode_tagged(Some(self.host.new_tag()))
     }
 
     pub(super) async fn attempt(
