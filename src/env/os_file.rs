@@ -7,7 +7,7 @@
 )]
 
 use std::{
-    fs, io, mem,
+    fs, io, iter, mem,
     os::unix::fs::FileExt,
     sync::{
         Arc,
@@ -47,6 +47,9 @@ const FAST_SYNC_US_MAX: u64 = 500;
 /// The largest write at an offset, in bytes. Linux caches a larger one in folios of its size, and ext4 then visits
 /// every block of a folio for each small write and sync within it.
 const WRITE_BYTES_MAX: usize = 16 << 10;
+
+/// The usual size of a page of the page cache, in bytes.
+const PAGE_BYTES: u64 = 4 << 10;
 
 /// An open file, with its path for errors.
 #[derive(Debug)]
@@ -142,9 +145,7 @@ impl TimedFile {
     }
 
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let offsets = (offset..=u64::MAX).step_by(WRITE_BYTES_MAX);
-        let mut pieces = bytes.chunks(WRITE_BYTES_MAX).zip(offsets);
-        pieces.try_for_each(|(piece, at)| self.file.write_all_at(piece, at))
+        aligned_pieces(offset, bytes).try_for_each(|(at, piece)| self.file.write_all_at(piece, at))
     }
 
     /// Syncs the data and length.
@@ -238,6 +239,18 @@ impl File for OsFile {
     }
 }
 
+/// Splits a write into pieces of at most [`WRITE_BYTES_MAX`]. A piece that ended within a page would have that
+/// page read from the device first, unless it is cached.
+fn aligned_pieces(mut offset: u64, mut bytes: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
+    iter::from_fn(move || {
+        let room = WRITE_BYTES_MAX - (offset % PAGE_BYTES) as usize;
+        let piece = bytes.split_off(..room.min(bytes.len()))?;
+        let at = offset;
+        offset = offset.saturating_add(piece.len() as u64);
+        (!piece.is_empty()).then_some((at, piece))
+    })
+}
+
 /// Returns whether other tasks of the runtime continue while this thread blocks for a moment.
 fn has_other_threads() -> bool {
     Handle::try_current().is_ok_and(|runtime| {
@@ -256,4 +269,24 @@ pub(super) async fn blocking<T: Send + 'static>(
     // The task ends without a result only when the runtime is shutting down.
     let result = result.unwrap_or_else(|stopped| Err(io::Error::other(stopped)));
     result.map_err(|error| DiskError::new(op, path, &error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_is_split_only_between_pages() {
+        let pieces = |offset, length| {
+            let bytes = vec![0; length];
+            Vec::from_iter(aligned_pieces(offset, &bytes).map(|(at, piece)| (at, piece.len())))
+        };
+        assert_eq!(pieces(100, 0), []);
+        assert_eq!(pieces(16_384, 16_384), [(16_384, 16_384)]);
+        assert_eq!(pieces(16_000, 5_000), [(16_000, 5_000)]);
+        assert_eq!(
+            pieces(100, 40_000),
+            [(100, 16_284), (16_384, 16_384), (32_768, 7_332)]
+        );
+    }
 }
