@@ -14,6 +14,9 @@ const REST_MIN: Duration = Duration::from_millis(1);
 /// The longest pause. A busy node still reads a few megabytes per second.
 const REST_MAX: Duration = Duration::from_millis(20);
 
+/// The duration of a piece after which even urgent work yields.
+const SLOW_PIECE: Duration = Duration::from_millis(1);
+
 /// The limits of one kind of such work. Clones share the rate.
 #[derive(Clone)]
 pub(crate) struct ScanPace {
@@ -37,6 +40,14 @@ impl ScanPace {
         let rest = (took * REST_SHARE).min(REST_MAX);
         if rest >= REST_MIN {
             self.clock.sleep(rest).await;
+        }
+        self.rate.acquire(bytes as u64).await;
+    }
+
+    /// Does the same without a pause for the load. It yields only after a slow piece, so the caller must bound the pieces in a row.
+    pub async fn hurry(&self, began_us: u64, bytes: usize) {
+        if Duration::from_micros(self.clock.now_us() - began_us) >= SLOW_PIECE {
+            yield_now().await;
         }
         self.rate.acquire(bytes as u64).await;
     }

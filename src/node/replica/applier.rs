@@ -283,6 +283,7 @@ impl Applier {
             Payload::Command { data, .. } => data,
             Payload::Noop | Payload::Membership(_) => &nothing,
         };
+        self.resources.count_applied(data.len());
         if let Some(observer) = &self.outbox.observer {
             observer.executed(self.outbox.shard, data, &outcome, &self.machine);
         }

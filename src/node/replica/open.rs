@@ -295,6 +295,7 @@ fn applier(
             outbox: outbox.clone(),
             pace: node.snapshot_pace.clone(),
             chunk_bytes: node.config.limits.snapshot_chunk_bytes,
+            applied_bytes: Arc::default(),
         },
         disk: node.environment.disk.clone(),
         jobs,

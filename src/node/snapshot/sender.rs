@@ -17,7 +17,14 @@
 //! window. A lost chunk is sent again when the receiver reports it, or after a timeout. Every other problem ends the transfer.
 //! Raft then requests another one, which continues where this one ended.
 
-use std::{collections::VecDeque, time::Duration};
+use std::{
+    collections::VecDeque,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use crate::{
     env::{
@@ -53,6 +60,10 @@ const PATIENCE_MAX: Duration = Duration::from_secs(1);
 /// the receiver has installed the snapshot, which can take its disk a while.
 const GIVE_UP: Duration = Duration::from_secs(30);
 
+/// A transfer gives way to clients only while it is so many times as fast as their writes. One that is slower than
+/// the writes leaves more changes than it has sent, and the follower never catches up.
+const LEAD_OVER_WRITES: u64 = 4;
+
 /// A transfer that is about to begin.
 #[derive(Debug)]
 pub(crate) struct OutgoingSnapshot {
@@ -73,6 +84,15 @@ pub(crate) struct TransferResources {
     /// The pace of all transfers together.
     pub(crate) pace: ScanPace,
     pub(crate) chunk_bytes: usize,
+    /// The size of all commands that the replica has applied since it was opened.
+    pub(crate) applied_bytes: Arc<AtomicU64>,
+}
+
+impl TransferResources {
+    /// Counts an applied command of this size, which the transfers have to outrun.
+    pub(crate) fn count_applied(&self, bytes: usize) {
+        self.applied_bytes.fetch_add(bytes as u64, Relaxed);
+    }
 }
 
 /// A transfer in progress.
@@ -92,6 +112,8 @@ struct ActiveTransfer {
     patience: Duration,
     /// The time of the last progress, in microseconds of the node's clock.
     progress_us: u64,
+    /// The count of applied bytes up to which the chunks so far keep their [lead](LEAD_OVER_WRITES).
+    leads_until_bytes: u64,
 }
 
 /// The end of a transfer. True if the receiver has the snapshot.
@@ -129,6 +151,7 @@ impl ActiveTransfer {
     fn new(outgoing: OutgoingSnapshot, resources: TransferResources) -> Self {
         ActiveTransfer {
             progress_us: resources.pace.clock.now_us(),
+            leads_until_bytes: resources.applied_bytes.load(Relaxed),
             outgoing,
             resources,
             resumed: false,
@@ -283,7 +306,11 @@ impl ActiveTransfer {
         let began_us = self.resources.pace.clock.now_us();
         let chunk = snapshot.next_chunk(self.resources.chunk_bytes).await?;
         let bytes = chunk.expect("the snapshot has not ended");
-        self.resources.pace.rest(began_us, bytes.len()).await;
+        self.leads_until_bytes += bytes.len() as u64 / LEAD_OVER_WRITES;
+        match self.resources.applied_bytes.load(Relaxed) <= self.leads_until_bytes {
+            true => self.resources.pace.rest(began_us, bytes.len()).await,
+            false => self.resources.pace.hurry(began_us, bytes.len()).await,
+        }
         let chunk = self.chunk(snapshot.at(), snapshot.is_at_end(), bytes);
         self.next += 1;
         self.resources.outbox.observe(Event::ChunkSent {

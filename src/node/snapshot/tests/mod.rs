@@ -209,3 +209,30 @@ fn a_transfer_keeps_to_its_rate_and_its_window() {
         assert_eq!(silent.sent, sender::WINDOW_CHUNKS);
     });
 }
+
+#[test]
+fn a_transfer_gives_way_to_clients_only_while_it_outruns_their_writes() {
+    block_on(async {
+        let source = filled().await;
+        for (written_bytes, gives_way) in [(0, true), (1 << 20, false)] {
+            let mut receiving = Receiving::new(MemDisk::new()).await;
+            let transfer = Transfer::begin(&source, 1, 1);
+            let (mut sent, mut most_in_a_turn) = (0, 0);
+            while sent < sender::WINDOW_CHUNKS {
+                let before = sent;
+                for body in transfer.wire.take() {
+                    if matches!(body, PeerBody::SnapshotChunk(_)) {
+                        sent += 1;
+                        continue;
+                    }
+                    transfer.resources.count_applied(written_bytes);
+                    let ack = receiving.take(body).await.expect("welcome");
+                    transfer.acks.send(ack).await.expect("it listens");
+                }
+                most_in_a_turn = most_in_a_turn.max(sent - before);
+                yield_now().await;
+            }
+            assert_eq!(most_in_a_turn <= 2, gives_way, "{most_in_a_turn} chunks");
+        }
+    });
+}

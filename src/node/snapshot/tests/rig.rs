@@ -76,6 +76,7 @@ fn resources(node: NodeId, wire: &Wire, bytes_per_second: u64) -> TransferResour
         outbox: outbox(node, wire),
         pace: ScanPace::new(&Clock::system(), bytes_per_second),
         chunk_bytes: CHUNK_BYTES,
+        applied_bytes: Arc::default(),
     }
 }
 
@@ -180,6 +181,7 @@ impl Receiving {
 
 /// The sending side of one transfer.
 pub struct Transfer {
+    pub resources: TransferResources,
     pub wire: Wire,
     pub acks: Sender<SnapshotAck>,
     pub done: Receiver<StageCompletion>,
@@ -208,10 +210,11 @@ impl Transfer {
         spawn(sender::send(
             outgoing,
             machine.snapshot(),
-            resources,
+            resources.clone(),
             completions,
         ));
         Transfer {
+            resources,
             wire,
             acks,
             done,
