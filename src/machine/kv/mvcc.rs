@@ -228,6 +228,24 @@ pub(super) fn decode_part(
     Ok(kv)
 }
 
+/// Returns the version that a put at `revision` creates after `previous`.
+pub(super) fn next_version(
+    key: &Bytes,
+    previous: Option<&KeyValue>,
+    revision: Revision,
+    lease: i64,
+    value: Bytes,
+) -> KeyValue {
+    KeyValue {
+        key: key.clone(),
+        create_revision: previous.map_or(revision, |kv| kv.create_revision),
+        mod_revision: revision,
+        version: previous.map_or(1, |kv| kv.version + 1),
+        lease,
+        value,
+    }
+}
+
 /// Copies a value from the engine if it may share a much larger block, which it would keep in memory.
 pub(crate) fn detach(mut kv: KeyValue) -> KeyValue {
     if kv.value.len() < DETACHED_BYTES {

@@ -97,11 +97,9 @@ impl KeyWriter {
             for (key, content) in writes_of(step).iter().filter_map(effect_of) {
                 let keeps_value = matches!(content, Some((None, _)));
                 let latest = || self.latest(key).filter(|_| !keeps_value).map(Some);
-                let earlier_value = keys
-                    .get(key)
-                    .filter(|_| keeps_value)
-                    .and_then(|kv| Some(kv.as_ref()?.value.clone()));
-                let before = match keys.remove(key).or_else(latest) {
+                let earlier = keys.remove(key);
+                let is_rewritten = earlier.is_some();
+                let before = match earlier.or_else(latest) {
                     Some(known) => known,
                     None => {
                         mvcc::read(db.into(), key, state.revision, mvcc::part(keeps_value)).await?
@@ -114,19 +112,13 @@ impl KeyWriter {
                     return Err(Refusal::LeaseNotFound(id).into());
                 }
                 let to = match content {
-                    Some((value, lease)) => Some(KeyValue {
-                        key: key.clone(),
-                        create_revision: before.as_ref().map_or(revision, |kv| kv.create_revision),
-                        mod_revision: revision,
-                        version: before.as_ref().map_or(1, |kv| kv.version + 1),
-                        lease,
+                    Some((value, lease)) => {
+                        let before = before.as_ref();
                         // The value of an earlier step is shared, and takes no further memory.
-                        value: kept.value_of_put(
-                            value.or(earlier_value.as_ref()),
-                            before.as_ref(),
-                            bounds,
-                        )?,
-                    }),
+                        let shared = before.filter(|_| is_rewritten).map(|kv| &kv.value);
+                        let value = kept.value_of_put(value.or(shared), before, bounds)?;
+                        Some(mvcc::next_version(key, before, revision, lease, value))
+                    }
                     None => None,
                 };
                 keys.insert(key, to.clone());

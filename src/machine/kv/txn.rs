@@ -270,17 +270,11 @@ impl TxnRun<'_> {
             return Err(Refusal::LeaseNotFound(id).into());
         }
         let lease_before = previous.as_ref().map_or(0, |kv| kv.lease);
-        let revision = self.revision_next();
-        let kv = KeyValue {
-            key: key.clone(),
-            create_revision: previous.as_ref().map_or(revision, |kv| kv.create_revision),
-            mod_revision: revision,
-            version: previous.as_ref().map_or(1, |kv| kv.version + 1),
-            lease: lease.unwrap_or(lease_before),
-            value: self
-                .kept
-                .value_of_put(value, previous.as_ref(), self.bounds)?,
-        };
+        let lease = lease.unwrap_or(lease_before);
+        let value = self
+            .kept
+            .value_of_put(value, previous.as_ref(), self.bounds)?;
+        let kv = mvcc::next_version(key, previous.as_ref(), self.revision_next(), lease, value);
         self.change(key.clone(), Some(kv), lease_before)?;
         let previous = previous.filter(|_| want_previous);
         previous.iter().try_for_each(|kv| self.answer(kv))?;
