@@ -97,10 +97,8 @@ impl ClusterView {
     /// every member that it names.
     pub(super) fn relocated<'a>(&self, stored: &'a Members) -> Vec<&'a Member> {
         let configured = |member: &Member| self.configured.named(&member.name)?.peer.as_ref();
-        let is_elsewhere = |member: &&Member| {
-            let place = |url: &Endpoint| url.authority();
-            configured(member).map(place) != member.peer.as_ref().map(place)
-        };
+        let is_elsewhere =
+            |member: &&Member| configured(member).is_some_and(|url| !member.listens_at(url));
         let named = stored.iter().filter(|member| configured(member).is_some());
         let (own, others): (Vec<&Member>, Vec<&Member>) =
             named.partition(|member| member.id == self.node);
