@@ -76,7 +76,7 @@ impl ClusterView {
         if hello.to != self.node {
             return reject(
                 format!(
-                    "this is {}, but {} connects to node {}: correct the addresses in `members`",
+                    "this is {}, but {} connects to node {}: unless that is being replaced, correct the addresses in `members`",
                     receiver(),
                     sender(),
                     hello.to.0
