@@ -85,6 +85,7 @@ fn create(args: &CertArgs) -> Result<Vec<PathBuf>, String> {
             files.push(file);
         }
     }
+    files.push(ca_key);
     Ok(files)
 }
 
