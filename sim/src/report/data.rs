@@ -176,15 +176,11 @@ pub(super) fn collect(run: &FinishedRun<'_>) -> ReportData {
     let mut operations = operations(&events, run.history);
     let not_linearizable = linearize(run.history, &mut operations);
     let mut result = result(run, &events, &lanes, &operations, not_linearizable.as_ref());
-    let mut commands = commands(run.name);
+    let commands = commands(run.name, result.failed, cluster.is_some());
     let mut faults = Vec::new();
     if let Some(plan) = cluster {
         script::add_script(plan, &mut operations, end);
         faults.extend(plan.faults.iter().map(|fault| planned(plan, fault)));
-        commands.push((
-            "Estimate when the failure became inevitable",
-            format!("cargo sim report {} --likelihood", run.name),
-        ));
     }
     result.sequence.extend(script::steps(&operations));
     result.sequence.sort_by_key(|step| step.us);
@@ -287,15 +283,24 @@ fn result(
     }
 }
 
-fn commands(name: &str) -> Vec<(&'static str, String)> {
-    vec![
+fn commands(name: &str, has_failed: bool, is_cluster: bool) -> Vec<(&'static str, String)> {
+    let mut commands = vec![
         ("Run again", format!("cargo sim replay {name}")),
         (
             "Print all events",
             format!("cargo sim replay {name} --trace"),
         ),
-        ("Shrink the plan", format!("cargo sim shrink {name}")),
-    ]
+    ];
+    if has_failed {
+        commands.push(("Shrink the plan", format!("cargo sim shrink {name}")));
+    }
+    if has_failed && is_cluster {
+        commands.push((
+            "Estimate when the failure became inevitable",
+            format!("cargo sim report {name} --likelihood"),
+        ));
+    }
+    commands
 }
 
 fn planned(plan: &Plan, fault: &Fault) -> PlannedFault {
