@@ -61,7 +61,7 @@ struct Options {
     /// Multiples of the usual numbers of keys, changes and watches
     #[arg(long, value_delimiter = ',', default_value = "1,10", value_parser = RangedU64ValueParser::<usize>::new().range(1..=1_000))]
     scale: Vec<usize>,
-    /// Duration of a load, in seconds; the Kubernetes mix lasts three times as long
+    /// Duration of a load, in seconds; the Kubernetes mix lasts three times as long, and that of the large store six times for each million keys
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     seconds: u64,
     /// Runs of each workload on each store; a row has their median
