@@ -28,8 +28,8 @@ const BARS_HEIGHT: f64 = 14.0;
 /// The number of doublings at which a bar is cut.
 const DOUBLINGS_MAX: i32 = 3;
 
-const LEGEND: &str =
-    "Times better (blue) or worse (orange) than etcd, cut at 8. Pale bars are for the larger size.";
+const LEGEND: &str = "Times better (blue) or worse (orange) than etcd, cut at 8.";
+const SIZES_LEGEND: &str = " Pale bars are for the larger size.";
 
 /// Returns the chart of these results.
 pub fn draw(results: &[WorkloadResult]) -> String {
@@ -37,12 +37,16 @@ pub fn draw(results: &[WorkloadResult]) -> String {
     let width = NAMES_WIDTH + PANEL_WIDTH * PANELS.len() as f64;
     let top = |row: usize| HEADING_HEIGHT + ROW_HEIGHT * row as f64;
     let height = top(results.len());
+    let mut legend = LEGEND.to_owned();
+    if results.iter().any(|it| it.sizes.len() > 1) {
+        legend += SIZES_LEGEND;
+    }
     let mut lines = vec![
         format!(
             r#"<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{height}" font-family="sans-serif" font-size="12">"#
         ),
         r#"<rect width="100%" height="100%" fill="white"/>"#.to_owned(),
-        label(width / 2.0, ROW_HEIGHT, "middle", LEGEND),
+        label(width / 2.0, ROW_HEIGHT, "middle", &legend),
     ];
     for (row, result) in results.iter().enumerate() {
         lines.push(label(
