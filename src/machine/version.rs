@@ -19,8 +19,8 @@ use crate::cluster::{Member, Members};
 /// comparisons of ranges and leases. Version 3 introduced users, and alarms that are set by hand. [`since`] lists
 /// what the later versions introduced.
 ///
-/// Versions up to 4 are released, and so frozen: nodes of release 0.3 apply the same log. A new command, a new stored format
-/// or a changed outcome belongs to version 5.
+/// Versions up to 5 are released, and so frozen: nodes of release 0.4 apply the same log. A new command, a new stored format
+/// or a changed outcome needs version 6.
 pub const VERSION: u32 = 5;
 
 /// The cluster versions from which on features exist.
