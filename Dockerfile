@@ -32,7 +32,7 @@ RUN --mount=type=cache,id=sisyphus-registry,target=/usr/local/cargo/registry,sha
 FROM scratch AS labelled
 LABEL org.opencontainers.image.title="SisyphusDB"
 LABEL org.opencontainers.image.description="A distributed, strongly consistent key-value store that speaks etcd's protocol"
-LABEL org.opencontainers.image.version="0.4.0"
+LABEL org.opencontainers.image.version="0.5.0"
 LABEL org.opencontainers.image.licenses="MIT"
 
 # The same programs for manifests that were written for etcd's image. Those expect root: kubeadm's keys and data directory

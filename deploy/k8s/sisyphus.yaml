@@ -269,7 +269,7 @@ spec:
       containers:
         - name: sisyphus
           args: [serve, --config, /etc/sisyphus/sisyphus.toml]
-          image: sisyphus:0.4.0
+          image: sisyphus:0.5.0
           imagePullPolicy: IfNotPresent
           env:
             - name: SISYPHUS_NAME
@@ -489,7 +489,7 @@ spec:
             - --generate=sisyphus-cluster-secret
             - --secrets=sisyphus-cluster-secret
             - --release-replicas
-          image: sisyphus:0.4.0
+          image: sisyphus:0.5.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
