@@ -46,9 +46,9 @@ jobs:
           kind create cluster --config tests/kubernetes/kind.yaml
           docker build -t sisyphus:test .
           docker build -t sisyphus-sim:test -f deploy/campaign/Dockerfile .
-          # Release 0.3, without the optimisation that takes most of its build time.
+          # Release 0.4, without the optimisation that takes most of its build time.
           previous=$(mktemp -d)
-          git archive 4ce25c5 | tar --extract --directory "$previous"
+          git archive 78a4106 | tar --extract --directory "$previous"
           printf '[profile.dist]\nopt-level = 0\nlto = "off"\ncodegen-units = 16\n' >>"$previous/.cargo/config.toml"
           docker build -t sisyphus:previous "$previous"
           kind load docker-image --name sisyphus sisyphus:test sisyphus:previous sisyphus-sim:test

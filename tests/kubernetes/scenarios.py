@@ -9,8 +9,8 @@ import time
 
 from harness import REPOSITORY, holds_for, image_values, run, wait_for
 
-# Release 0.3.
-PREVIOUS_COMMIT = "4ce25c5"
+# Release 0.4.
+PREVIOUS_COMMIT = "78a4106"
 
 
 def create_secret(release, name):
@@ -50,7 +50,7 @@ def restarts(release):
 
 
 def upgrade(release):
-    """Release 0.3 is upgraded with its values, and waits while a member is down. Then it gets its first secret."""
+    """Release 0.4 is upgraded with its values, and waits while a member is down. Then it gets its first secret."""
     archive = release.scratch / "previous.tar"
     run("git", "archive", "--output", archive, PREVIOUS_COMMIT, "deploy")
     run("tar", "--extract", "--file", archive, "--directory", release.scratch)
