@@ -12,6 +12,8 @@ pub(super) enum Scenario {
     /// The cluster has shards.
     #[value(name = "shards", alias = "groups")]
     Shards,
+    /// Some clients speak the Redis protocol.
+    Redis,
     /// A second cluster lists its founders.
     Rival,
     /// One replica is quarantined and rebuilt.
@@ -47,6 +49,7 @@ impl Scenario {
             Scenario::StatefulSet => plan.deployment.chart().is_some(),
             Scenario::InitialCluster => plan.deployment == Deployment::EtcdFlags,
             Scenario::Shards => plan.shards > 1,
+            Scenario::Redis => plan.has_redis(),
             Scenario::Rival => has_fault(|fault| fault.what == FaultKind::RivalCluster),
             Scenario::Rebuilt => has_fault(|fault| matches!(fault.what, FaultKind::Diverge { .. })),
             Scenario::Diverged => plan.finale == Some(Finale::Divergence),
@@ -70,9 +73,24 @@ impl Scenario {
 
 #[cfg(test)]
 mod tests {
-    use clap::ValueEnum;
+    use clap::{Parser, ValueEnum};
 
     use super::*;
+    use crate::cli::Cli;
+
+    #[test]
+    fn the_scenarios_of_earlier_releases_are_accepted() {
+        let of_0_3 = "stateful-set initial-cluster groups shards redis migration adoption rival diverged rebuilt";
+        let of_0_4 = "rot disagreement one-node";
+        for name in of_0_3.split(' ').chain(of_0_4.split(' ')) {
+            // Release 0.3 required `--deployment`.
+            for flags in ["--scenario", "--deployment --scenario"] {
+                let line = format!("sim run {flags} {name}");
+                let parsed = Cli::try_parse_from(line.split(' '));
+                assert!(parsed.is_ok(), "{line}: {parsed:?}");
+            }
+        }
+    }
 
     #[test]
     fn each_scenario_of_the_cluster_is_in_some_of_the_seeds_of_a_commit() {
