@@ -16,6 +16,18 @@ use crate::{
 /// The seeds that run twice.
 const TWICE: Stream = Stream::new("twice");
 
+/// The scenarios that release 0.3 ran as side runs, and that are now parts of a cluster's plan.
+const FORMER_DEPLOYMENTS: [&str; 8] = [
+    "stateful-set",
+    "initial-cluster",
+    "groups",
+    "shards",
+    "redis",
+    "rival",
+    "diverged",
+    "rebuilt",
+];
+
 /// The number of runs of each plan. Two runs that differ are a violation of `DET`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Repetition {
@@ -104,16 +116,24 @@ impl AnyPlan {
 
     /// Reads a saved plan of any kind. Errors: the path, and the defect.
     pub fn load(path: &Path) -> Result<AnyPlan, String> {
-        let text = read_plan(path)?;
-        let named = |error: String| format!("{}: {error}", path.display());
-        let fields = serde_json::from_str::<Map<String, Value>>(&text);
-        if fields.map_err(|error| named(error.to_string()))?.len() != 1 {
-            return Ok(AnyPlan::Cluster(Box::new(
-                Plan::parse(&text).map_err(named)?,
-            )));
+        AnyPlan::parse(&read_plan(path)?).map_err(|error| format!("{}: {error}", path.display()))
+    }
+
+    /// Reads a plan of any kind from JSON. Errors: the defect.
+    fn parse(json: &str) -> Result<AnyPlan, String> {
+        let fields = serde_json::from_str::<Map<String, Value>>(json);
+        let fields = fields.map_err(|error| error.to_string())?;
+        if fields.len() != 1 {
+            return Ok(AnyPlan::Cluster(Box::new(Plan::parse(json)?)));
         }
-        let side: SidePlan = from_json(&text).map_err(named)?;
-        side.check().map_err(named)?;
+        if let Some(name) = former_deployment(&fields) {
+            return Err(format!(
+                "this plan of the deployment `{name}` replays only in release 0.3: check out commit 4ce25c5, and run \
+                 `cargo sim replay` there. Here, `cargo sim run --scenario {name}` runs seeds with that scenario"
+            ));
+        }
+        let side: SidePlan = from_json(json)?;
+        side.check()?;
         Ok(side.into())
     }
 
@@ -139,5 +159,44 @@ impl AnyPlan {
 impl From<SidePlan> for AnyPlan {
     fn from(plan: SidePlan) -> AnyPlan {
         AnyPlan::Side(Box::new(plan))
+    }
+}
+
+/// Returns the scenario of a saved plan if it is one of [`FORMER_DEPLOYMENTS`].
+fn former_deployment(fields: &Map<String, Value>) -> Option<&'static str> {
+    let scenario = fields.get("deployment")?.get("scenario")?;
+    let mut names = FORMER_DEPLOYMENTS.into_iter();
+    names.find(|name| scenario.get(name).is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::side_run::SideKind;
+
+    /// Returns the error for a plan of release 0.3 with this scenario.
+    fn error_of(scenario: &str) -> String {
+        let plan = serde_json::json!({
+            "deployment": { "seed": 7, "is_unusual": false, "scenario": { scenario: {} } }
+        });
+        AnyPlan::parse(&plan.to_string()).unwrap_err()
+    }
+
+    #[test]
+    fn the_plan_of_a_former_deployment_names_the_release_that_replays_it() {
+        for name in FORMER_DEPLOYMENTS {
+            let error = error_of(name);
+            assert!(error.contains("commit 4ce25c5"), "{error}");
+            assert!(error.contains(&format!("--scenario {name}")), "{error}");
+        }
+        let error = error_of("misspelt");
+        assert!(error.contains("unknown variant `misspelt`"), "{error}");
+    }
+
+    #[test]
+    fn a_migration_is_read_under_the_name_of_a_deployment() {
+        let plan = SideKind::Migration.draw(7);
+        let json = plan.to_json().replacen("migration", "deployment", 1);
+        assert_eq!(AnyPlan::parse(&json), Ok(plan.into()));
     }
 }
