@@ -6,8 +6,29 @@ use axum::{
     response::{IntoResponse, Response},
 };
 
-use super::App;
+use super::{App, Settings};
+use crate::types::Endpoint;
 
 pub(super) async fn show(State(app): State<App>) -> Response {
-    Json(&*app.settings).into_response()
+    Json(with_listen_addresses(&app.settings)).into_response()
+}
+
+/// Enters the first address of each list of listen URLs into `listen`, where programs of release 0.3 read it. The result
+/// still loads as a file, and runs the same node.
+fn with_listen_addresses(settings: &Settings) -> Settings {
+    let mut config = settings.starting_config();
+    let listen = &mut config.listen;
+    for address in [&mut listen.client, &mut listen.peer, &mut listen.metrics] {
+        // A Unix socket has no `host:port` that a program could use.
+        address.take_if(|address| is_unix_socket(address));
+    }
+    Settings {
+        config,
+        ..settings.clone()
+    }
+}
+
+fn is_unix_socket(address: &str) -> bool {
+    let endpoint = address.parse::<Endpoint>();
+    endpoint.is_ok_and(|endpoint| endpoint.socket_path().is_some())
 }

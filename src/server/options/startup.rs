@@ -168,7 +168,10 @@ impl StartupOptions {
                 );
                 return invalid("is not a list of URLs", &remedy);
             }
-            if !urls.is_empty() && single.is_some() {
+            // The shown settings have the first address in both places.
+            if let (Some(single), Some(first)) = (single, ListenAddress::of_urls(urls).first())
+                && *single != first.address
+            {
                 return invalid(
                     &format!("conflicts with listen.{purpose}"),
                     "remove one of them",

@@ -53,7 +53,7 @@ fn our_own_members_can_have_several_addresses() {
         "sisyphus serve --node 1 --member 1={peer},{client} --listen-client-urls http://{client},http://{other}"
     );
     site.assert_refused(
-        &format!("{line} --listen-client {client}"),
+        &format!("{line} --listen-client {other}"),
         "conflicts with listen.client",
     );
     let _process = site.start(&line);

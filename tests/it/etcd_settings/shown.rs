@@ -2,7 +2,10 @@
 
 use std::{fs, net::TcpListener, process::Command};
 
+use serde_json::json;
+
 use super::{CLIENT_TLS, PEER_TLS, Place, Site, wait_for};
+use crate::support::free_addresses;
 
 /// The content of the files with secrets.
 const SECRET: &str = "the-secret-that-nobody-may-see-0123456789";
@@ -130,6 +133,28 @@ fn the_settings_of_etcd_are_shown_as_a_file_of_our_own() {
     );
     assert_has_lines(&site.restart_as_shown(&line, &url), &["existing = true"]);
     site.assert_refused(&format!("{line} --data-dir=new --check"), "lacks this node");
+}
+
+#[test]
+fn the_first_listen_urls_are_shown_as_listen_addresses() {
+    let site = Site::new("shown-listen");
+    let a = Place::new("a");
+    let [second, metrics] = free_addresses(2).try_into().unwrap();
+    let line = format!(
+        "etcd {} --listen-client-urls=http://{},http://{second}",
+        a.flags("http"),
+        a.client
+    );
+    for (url, address) in [
+        (format!("http://{metrics}"), Some(&metrics)),
+        ("unix://metrics:0".to_owned(), None),
+    ] {
+        let line = format!("{line} --listen-metrics-urls={url}");
+        site.restart_as_shown(&line, &format!("http://{}", a.client));
+        let _process = site.start(&line);
+        let expected = json!({ "peer": a.peer, "client": a.client, "metrics": address });
+        assert_eq!(a.config()["listen"], expected);
+    }
 }
 
 #[test]
