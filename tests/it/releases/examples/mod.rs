@@ -3,6 +3,9 @@
 //! A file is the example followed by the test that runs it. `v0_2_counter` and `v0_2_generate` are only compiled, because
 //! one connects to the default ports and the other reads the arguments of the process. The example for the package
 //! `etcd-client` uses nothing of this library; `tests/clients/examples.sh` runs it.
+//!
+//! An example is kept under the first release that has it. `v0_3_migrate_comment` is only compiled, because it needs a store
+//! of release 0.1.
 
 #![allow(
     clippy::disallowed_methods,
@@ -29,6 +32,9 @@ mod v0_2_generate;
 mod v0_2_storage_page;
 #[rustfmt::skip]
 mod v0_2_store_comment;
+#[rustfmt::skip]
+#[expect(dead_code, unused_variables, reason = "it is only compiled")]
+mod v0_3_migrate_comment;
 
 use std::{env, error::Error, fs, process::Command};
 
