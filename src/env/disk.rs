@@ -6,6 +6,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use thiserror::Error;
 
+/// The usual unit in which the page cache reads and writes, in bytes.
+pub const PAGE_BYTES: u64 = 4 << 10;
+
 /// A failed disk operation with its path and cause.
 #[derive(Clone, Debug, Error)]
 #[error("{op} of {path}: {reason}")]

@@ -26,7 +26,8 @@ use tokio::{
 };
 
 use super::{
-    DiskError, DiskResult, File, on_drop::OnDrop, os_bad_sectors, platform, threads::is_serving,
+    DiskError, DiskResult, File, PAGE_BYTES, on_drop::OnDrop, os_bad_sectors, platform,
+    threads::is_serving,
 };
 
 /// The largest read that allocates its buffer without asking for the file's length first.
@@ -47,9 +48,6 @@ const FAST_SYNC_US_MAX: u64 = 500;
 /// The largest write at an offset, in bytes. Linux caches a larger one in folios of its size, and ext4 then visits
 /// every block of a folio for each small write and sync within it.
 const WRITE_BYTES_MAX: usize = 16 << 10;
-
-/// The usual size of a page of the page cache, in bytes.
-const PAGE_BYTES: u64 = 4 << 10;
 
 /// An open file, with its path for errors.
 #[derive(Debug)]

@@ -11,10 +11,7 @@
 use std::{io::ErrorKind, sync::Arc};
 
 use super::record::{HEADER_BYTES, SegmentHeader};
-use crate::env::{DiskError, DiskResult, File};
-
-/// The unit in which the page cache reads and writes.
-const PAGE_BYTES: u64 = 4 << 10;
+use crate::env::{DiskError, DiskResult, File, PAGE_BYTES};
 
 /// The largest preallocation beyond what a batch needs.
 pub(super) const GROWTH_BYTES_MAX: u64 = 1 << 20;
