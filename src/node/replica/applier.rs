@@ -193,6 +193,8 @@ impl Applier {
                 Payload::Command { data, .. } => Some(data),
                 Payload::Noop | Payload::Membership(_) => None,
             });
+        let command_bytes = commands.clone().map(Bytes::len).sum();
+        self.resources.count_applied(command_bytes);
         self.machine.prefetch(commands);
         for (entry, waiter) in entries {
             // A snapshot contains the entry already: after a restart, or because it was installed after the
@@ -283,7 +285,6 @@ impl Applier {
             Payload::Command { data, .. } => data,
             Payload::Noop | Payload::Membership(_) => &nothing,
         };
-        self.resources.count_applied(data.len());
         if let Some(observer) = &self.outbox.observer {
             observer.executed(self.outbox.shard, data, &outcome, &self.machine);
         }

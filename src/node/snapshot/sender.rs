@@ -84,12 +84,12 @@ pub(crate) struct TransferResources {
     /// The pace of all transfers together.
     pub(crate) pace: ScanPace,
     pub(crate) chunk_bytes: usize,
-    /// The size of all commands that the replica has applied since it was opened.
+    /// The size of all commands that the replica has begun to apply since it was opened.
     pub(crate) applied_bytes: Arc<AtomicU64>,
 }
 
 impl TransferResources {
-    /// Counts an applied command of this size, which the transfers have to outrun.
+    /// Counts a batch of commands of this size, which the transfers have to outrun.
     pub(crate) fn count_applied(&self, bytes: usize) {
         self.applied_bytes.fetch_add(bytes as u64, Relaxed);
     }
