@@ -4,7 +4,7 @@
 const REQUEST_TIMEOUT_MS = 15_000;
 
 /** The gRPC codes that the page distinguishes. */
-const CODES = { cancelled: 1, unknown: 2, timeout: 4, denied: 7, outOfRange: 11, internal: 13, unauthenticated: 16 };
+const CODES = { cancelled: 1, unknown: 2, timeout: 4, denied: 7, outOfRange: 11, internal: 13, unavailable: 14, unauthenticated: 16 };
 
 /** The name of the session in the storage of the tab. */
 const SESSION_ITEM = "sisyphus-session";
@@ -46,6 +46,10 @@ class ApiError extends Error {
 
   get isDenied() {
     return this.code === CODES.denied;
+  }
+
+  get isUnavailable() {
+    return this.code === CODES.unavailable;
   }
 
   get isCompacted() {

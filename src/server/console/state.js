@@ -117,8 +117,19 @@ function lagOf(node) {
 /**
  * Reads keys. Without a leader, the node reads its own state, which may be old.
  */
-function readRange(query, headers) {
-  return call("kv/range", { ...query, serializable: isAlone() }, headers);
+async function readRange(query, headers) {
+  const read = (serializable) => call("kv/range", { ...query, serializable }, headers);
+  if (isAlone()) return read(true);
+  try {
+    return await read(false);
+  } catch (error) {
+    if (!error.isUnavailable) throw error;
+    // The page learns late that the leader is lost, and knows nothing before its first refresh.
+    await refresh();
+    if (!isAlone()) throw error;
+    showCluster();
+    return read(true);
+  }
 }
 
 /** Returns true if the node that served this page knows no leader. */

@@ -247,22 +247,32 @@ async fn the_console_shows_what_is_left_without_a_majority() {
     let dir = TempDir::new();
     let mut servers = three_nodes(&dir).await;
     let to = servers[0].addresses().client;
-    put(to, "orders", "value").await;
+    put(to, "orders", "seven pending").await;
     let url = format!("http://{to}/ui");
     let Some(mut page) = Page::open(&url).await else {
         return;
     };
     // A node needs a majority to record that it has started.
     page.wait_for("3 of 3 voters").await;
+    page.wait_until("cluster.leader && !isAlone()").await;
+    // A hidden page does not poll, so this one still counts on a leader when it reads the keys.
+    page.evaluate("void Object.defineProperty(document, 'hidden', { value: true })")
+        .await;
     for _ in 0..2 {
         servers.pop().unwrap().stop().await;
     }
+    let shows_old_keys = async |page: &mut Page| {
+        page.click("Keys").await;
+        page.wait_for("orders").await;
+        page.wait_for("which may be old").await;
+        page.click("orders").await;
+        page.wait_for("seven pending").await;
+        assert_no_error(page).await;
+    };
+    shows_old_keys(&mut page).await;
+
     page = Page::open(&url).await.expect("a browser");
     page.wait_for("the cluster has no leader").await;
     page.wait_for("1 of 3 voters").await;
-    page.click("Keys").await;
-    page.wait_for("orders").await;
-    page.click("orders").await;
-    page.wait_for("value").await;
-    assert_no_error(&mut page).await;
+    shows_old_keys(&mut page).await;
 }
