@@ -6,13 +6,17 @@
 //! * [`failures`]: leadership transfer, diverged replicas, loss of the majority.
 //! * [`removals`]: a removal leaves a majority that is up.
 //! * [`users`]: nodes that do not know the users yet.
+//!
+//! [`real_syncs`] alone uses processes and the real disk, which the other tests and the simulation replace.
 
 mod corruption;
 mod damaged_files;
 mod failures;
 mod full_disk;
 mod harness;
+mod real_syncs;
 mod removals;
 mod serving;
 mod stalling_disk;
+mod sync_spy;
 mod users;

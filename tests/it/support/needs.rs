@@ -50,6 +50,13 @@ pub const REDIS_CLI: Tool = Tool {
     package: "redis-tools",
 };
 
+/// The C compiler.
+pub const CC: Tool = Tool {
+    names: &["cc"],
+    probe: "--version",
+    package: "gcc",
+};
+
 /// The HTTP client.
 pub const CURL: Tool = Tool {
     names: &["curl"],
