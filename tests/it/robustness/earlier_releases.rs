@@ -10,6 +10,7 @@
 //! The programs of release 0.3 (commit 4ce25c5) state version 0.2.0, so its folder comes from `tests/data/keep 0.3.0`.
 
 use std::{
+    collections::BTreeSet,
     fs,
     io::{Read, Write},
     net::TcpStream,
@@ -26,7 +27,13 @@ use crate::{
 };
 
 /// The samples that must exist. Those of later releases are found without being listed.
-const REQUIRED: [&str; 3] = ["0.2.0-files", "0.3.0-files", "0.3.0-shards"];
+const REQUIRED: [&str; 5] = [
+    "0.2.0-files",
+    "0.3.0-files",
+    "0.3.0-shards",
+    "0.4.0-files",
+    "0.4.0-shards",
+];
 
 /// Parts of a response that belong to the node that gives it: the term of its leader, its id, the time that is left.
 const CHANGING: [&str; 3] = ["raft_term", "member_id", "TTL"];
@@ -71,6 +78,24 @@ impl Kept {
             );
         }
         all
+    }
+
+    /// Starts a node on the data directory, which moves into a cluster of this name.
+    async fn start(&self, name: &str) -> Cluster {
+        let mut cluster = Cluster::reserve(&format!("{name}-{}", self.name), 1).serving_redis();
+        fs::rename(self.dir.join("data"), cluster.data_dir(0)).unwrap();
+        cluster.restart(0);
+        cluster.leader().await;
+        cluster
+    }
+
+    /// Returns the format versions of the tables in the data directory.
+    fn table_versions(&self) -> BTreeSet<u32> {
+        let paths = |dir: PathBuf| fs::read_dir(dir).unwrap().map(|it| it.unwrap().path());
+        let folders = paths(self.dir.join("data")).filter(|path| path.is_dir());
+        let files = folders.flat_map(paths);
+        let tables = files.filter(|path| path.extension().is_some_and(|it| it == "table"));
+        tables.filter_map(|path| table_version(&path)).collect()
     }
 
     /// Restores one of the backups to a new node, with these further arguments, and checks all of its data.
@@ -143,6 +168,13 @@ impl Kept {
     }
 }
 
+/// Returns the format version of a table; `None` if its node was killed while it wrote the file.
+fn table_version(path: &Path) -> Option<u32> {
+    let bytes = fs::read(path).unwrap();
+    let version = bytes.strip_suffix(b"sisTABLE")?.last_chunk()?;
+    Some(u32::from_le_bytes(*version))
+}
+
 /// Returns the beginning of a response, which may have hundreds of keys.
 fn beginning(response: &Value) -> String {
     response.to_string().chars().take(1_000).collect()
@@ -181,11 +213,7 @@ fn remove(value: &mut Value, fields: &[&str]) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_starts_on_the_files_of_every_earlier_release() {
     for kept in Kept::all("upgrade") {
-        let name = format!("upgraded-from-{}", kept.name);
-        let mut cluster = Cluster::reserve(&name, 1).serving_redis();
-        fs::rename(kept.dir.join("data"), cluster.data_dir(0)).unwrap();
-        cluster.restart(0);
-        cluster.leader().await;
+        let mut cluster = kept.start("upgraded-from").await;
         kept.compare(cluster.address(0), &CHANGING);
         kept.check_deadlines(&cluster);
 
@@ -207,6 +235,29 @@ async fn a_node_starts_on_the_files_of_every_earlier_release() {
         assert_eq!(put("shop:password of shop"), Some(0));
         assert_ne!(put("shop:another password"), Some(0));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_samples_of_release_0_4_have_its_formats() {
+    let samples = Kept::all("formats");
+    let sample = |name: &str| samples.iter().find(|kept| kept.name == name).unwrap();
+    let (files, shards) = (sample("0.4.0-files"), sample("0.4.0-shards"));
+    for kept in [files, shards] {
+        for path in ["data/MARKED", "data/member/snap", "data/EVENTS", "backup"] {
+            assert!(kept.dir.join(path).exists(), "{path} of {}", kept.name);
+        }
+    }
+    let versions = shards.table_versions();
+    assert!(versions.is_superset(&[4, 5].into()), "{versions:?}");
+
+    // After a single split, the slots would ascend with the ids of the shards.
+    let cluster = shards.start("formats-of").await;
+    let listed = run(cluster.sicli().args(["--output=json", "shard", "list"]));
+    let listed: Value = serde_json::from_str(&listed).unwrap();
+    let groups = listed["groups"].as_array().unwrap().iter();
+    let data_shards = groups.filter(|group| group["id"] != 0);
+    let first_slots = Vec::from_iter(data_shards.map(|group| group["first_slot"].clone()));
+    assert_eq!(first_slots, [0, 8_192, 4_096, 12_288]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
