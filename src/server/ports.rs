@@ -14,10 +14,10 @@ use super::{
     certificates::Certificates,
     client_services::STREAMING_SERVICES,
     connections::{
-        BodyRules, ConnectionLimits, FileShares, Handler, Http2Settings, NodeMemory, RespPort,
-        ServerPort,
+        BodyRules, ConnectionLimits, FileShares, Http2Settings, NodeMemory, RespPort, ServerPort,
+        SharedHandler,
     },
-    dispatch::{ClientHandler, ServiceHandler},
+    dispatch::ServiceHandler,
     http::App,
     listen::NodeSockets,
     metrics::Metrics,
@@ -77,8 +77,14 @@ impl Ports<'_> {
         let app = self.app();
         let files = FileShares::of_node();
         let [client_urls, _, metrics_urls] = self.settings.startup.addresses();
+        let options = Arc::new(self.settings.startup.clone());
+        let services = self.client_handler(app.clone(), files, tasks, stopping.clone());
+        let filtered = ClientFilter {
+            options: options.clone(),
+            inner: services.clone(),
+        };
         // Clones of a port share its limits and certificates.
-        let client = self.client_port(app.clone(), files, tasks, stopping.clone());
+        let client = self.client_port(files, Arc::new(filtered));
         let mut clients = Vec::new();
         for (at, listener) in sockets.clients.into_iter().enumerate() {
             let mut port = client.clone();
@@ -89,14 +95,14 @@ impl Ports<'_> {
             clients.push(spawn(port.serve(listener, stopping.clone())));
         }
         let needs_tls = !client.allow_plain && client_urls.iter().all(|url| !url.is_plain);
-        let http = ClientFilter {
-            options: client.handler.options.clone(),
+        let http: SharedHandler = Arc::new(ClientFilter {
+            options,
             inner: HttpOnlyHandler {
-                json: client.handler.inner.clone(),
+                json: services,
                 probes: ServiceHandler(app.clone().probes()),
                 client_tls: client.tls.clone().filter(|_| needs_tls),
             },
-        };
+        });
         for (listener, url) in sockets
             .http
             .into_iter()
@@ -112,7 +118,8 @@ impl Ports<'_> {
             clients.push(spawn(port.serve(listener, stopping.clone())));
         }
         let peer = self.peer_port(&app, files.peers, parting.clone());
-        let metrics = self.small_port("metrics", files.metrics, ServiceHandler(app.probes()));
+        let probes = Arc::new(ServiceHandler(app.probes()));
+        let metrics = self.small_port("metrics", files.metrics, probes);
         for (at, listener) in sockets.metrics.into_iter().enumerate() {
             let mut port = metrics.clone();
             if let Some(url) = metrics_urls.get(at) {
@@ -135,13 +142,7 @@ impl Ports<'_> {
         )
     }
 
-    fn client_port(
-        &self,
-        app: App,
-        files: FileShares,
-        tasks: &mut Tasks,
-        stopping: watch::Receiver<bool>,
-    ) -> ServerPort<ClientFilter<ClientHandler>> {
+    fn client_port(&self, files: FileShares, handler: SharedHandler) -> ServerPort {
         let Limits {
             value_bytes_max,
             connections_max,
@@ -168,10 +169,7 @@ impl Ports<'_> {
             },
             streams: STREAMING_SERVICES,
             limits,
-            handler: ClientFilter {
-                options: Arc::new(self.settings.startup.clone()),
-                inner: self.client_handler(app, files, tasks, stopping),
-            },
+            handler,
         }
     }
 
@@ -205,7 +203,7 @@ impl Ports<'_> {
         app: &App,
         connections: usize,
         stopping: watch::Receiver<bool>,
-    ) -> ServerPort<PeerHandler<impl Handler + use<>>> {
+    ) -> ServerPort {
         let inbound = Arc::new(self.host.clone());
         let security = self.certificates.peer.clone();
         let tls = security.tls.clone();
@@ -229,12 +227,17 @@ impl Ports<'_> {
                 timeout: self.body_timeout(),
                 first_bytes_max: HELLO_BYTES_MAX,
             },
-            ..self.small_port("peer", connections, handler)
+            ..self.small_port("peer", connections, Arc::new(handler))
         }
     }
 
     /// Returns a port for few connections and small requests, without encryption.
-    fn small_port<H>(&self, name: &'static str, connections: usize, handler: H) -> ServerPort<H> {
+    fn small_port(
+        &self,
+        name: &'static str,
+        connections: usize,
+        handler: SharedHandler,
+    ) -> ServerPort {
         ServerPort {
             name,
             tls: None,

@@ -111,11 +111,14 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 pub(super) type PendingResponse = Pin<Box<dyn Future<Output = Response<Body>> + Send>>;
 
 /// The requests of a port.
-pub(super) trait Handler: Clone + Send + Sync + 'static {
+pub(super) trait Handler: Send + Sync + 'static {
     /// Executes a request. Its extensions contain [`Security::Tls`] if it was encrypted, and the [`CommonName`] of the
     /// client's certificate if there is one. Unless it belongs to gRPC, they contain its [`RequestMemory`].
     fn call(&self, request: Request<RequestBody>) -> PendingResponse;
 }
+
+/// The handler of an HTTP port. All ports have this one type, so that the code of connections is compiled once.
+pub(super) type SharedHandler = Arc<dyn Handler>;
 
 /// The protocol that a port speaks after the handshake.
 pub(super) trait PortProtocol: Sized + Send + Sync + 'static {
@@ -130,11 +133,11 @@ pub(super) trait PortProtocol: Sized + Send + Sync + 'static {
     ) -> impl Future<Output = ()> + Send;
 }
 
-impl<H: Handler> PortProtocol for H {
+impl PortProtocol for SharedHandler {
     const FIRST_BYTE_TIMEOUT: Duration = HANDSHAKE_TIMEOUT;
 
     fn drive<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
-        port: &Arc<ServerPort<H>>,
+        port: &Arc<ServerPort>,
         stream: S,
         connection: Arc<OpenConnection>,
     ) -> impl Future<Output = ()> + Send {
@@ -144,7 +147,7 @@ impl<H: Handler> PortProtocol for H {
 
 /// A port that accepts connections.
 #[derive(Clone)]
-pub(super) struct ServerPort<H> {
+pub(super) struct ServerPort<H = SharedHandler> {
     /// The purpose, for messages.
     pub name: &'static str,
     /// The certificates; `None` if the port is not encrypted.
@@ -349,7 +352,7 @@ impl<H: PortProtocol> ServerPort<H> {
     }
 }
 
-impl<H: Handler> ServerPort<H> {
+impl ServerPort {
     async fn drive_http<S>(self: &Arc<Self>, stream: S, connection: Arc<OpenConnection>)
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
@@ -378,7 +381,7 @@ impl<H: Handler> ServerPort<H> {
         &self,
         request: Request<Incoming>,
         connection: &Arc<OpenConnection>,
-    ) -> impl Future<Output = Result<Response<ResponseBody>, Infallible>> + use<H> {
+    ) -> impl Future<Output = Result<Response<ResponseBody>, Infallible>> + use<> {
         let (is_grpc, security) = (is_grpc(&request), connection.security);
         let state = RequestState::begin(connection);
         let (mut parts, body) = request.into_parts();

@@ -17,7 +17,6 @@ use crate::{
 const GATEWAY_PATHS: [&str; 2] = ["/v3/", "/v3beta/"];
 
 /// A handler that applies the restrictions before another one executes a request.
-#[derive(Clone)]
 pub(super) struct ClientFilter<H> {
     pub options: Arc<StartupOptions>,
     pub inner: H,

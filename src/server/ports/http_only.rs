@@ -17,7 +17,6 @@ use crate::{
 };
 
 /// The handler of such a listener. A filter in front of it turns the JSON API off.
-#[derive(Clone)]
 pub(super) struct HttpOnlyHandler<H> {
     /// The handler of the client port.
     pub json: H,

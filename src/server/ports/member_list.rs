@@ -55,7 +55,7 @@ pub(super) struct PeerHandler<H> {
     pub security: PeerSecurity,
 }
 
-impl<H: Handler> Handler for PeerHandler<H> {
+impl<H: Handler + Clone> Handler for PeerHandler<H> {
     fn call(&self, request: Request<RequestBody>) -> PendingResponse {
         if request.uri().path() != PATH {
             return self.streams.call(request);
