@@ -10,7 +10,10 @@ mod routes;
 mod wording;
 mod workspace;
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 /// The most lines of a file. Lower it when the longest file becomes shorter.
 const LINES_MAX: usize = 450;
@@ -57,7 +60,8 @@ const BANNED: [(&str, &str); 7] = [
 ];
 
 fn root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+    let package = Path::new(env!("CARGO_MANIFEST_DIR"));
+    package.ancestors().nth(2).unwrap().to_owned()
 }
 
 /// Reads all Rust files below some folders. Returns their texts by their paths from the root.

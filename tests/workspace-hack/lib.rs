@@ -1,0 +1,1 @@
+//! No code: the dependencies in `Cargo.toml` are the purpose of this package.
