@@ -13,14 +13,6 @@ fail() {
   exit 1
 }
 
-# build_for_one_run: has cargo leave out what only serves later edits and debugging. A panic still names its line.
-build_for_one_run() {
-  export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false
-  # Further units repeat inlined code, which is then optimised twice.
-  export CARGO_PROFILE_DEV_CODEGEN_UNITS=1
-  export RUSTC_WRAPPER=${RUSTC_WRAPPER:-$PWD/.ci/rustc-wrapper}
-}
-
 as_root() {
   if [ "$(id -u)" = 0 ]; then
     "$@"
