@@ -6,7 +6,12 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[cfg(madsim)]
 mod simulated {
-    use std::{ops::Range, path::PathBuf, thread, time::SystemTime};
+    use std::{
+        ops::Range,
+        path::{Path, PathBuf},
+        thread,
+        time::SystemTime,
+    };
 
     use sisyphus_sim::{
         campaign::campaign,
@@ -23,6 +28,9 @@ mod simulated {
 
     /// The number of seeds that run twice.
     const TWICE: u64 = 40;
+
+    /// The number of failures after which a test stops.
+    const FAILURES_MAX: usize = 3;
 
     /// Returns a range of seeds that is derived from the commit. A failing test therefore fails for everybody who checks out
     /// the commit, and the next commit tests other seeds. With uncommitted changes the range depends on the time.
@@ -53,7 +61,7 @@ mod simulated {
             if outcome.violation().is_some() {
                 failures.push(seed_report(plan, &outcome));
             }
-            failures.len() < 3
+            failures.len() < FAILURES_MAX
         });
         assert!(failures.is_empty(), "\n{}", failures.join("\n"));
         assert_eq!(coverage.unlisted(), [""; 0], "events missing from PROBES");
@@ -161,20 +169,30 @@ mod simulated {
     }
 
     fn pass_all(folder: &str) {
-        for path in saved_plans(folder) {
-            let failure = match AnyPlan::load(&path).unwrap_or_else(|error| panic!("{error}")) {
-                AnyPlan::Cluster(plan) => {
-                    let outcome = run(&plan, false);
-                    outcome.violation.is_some().then(|| report(&plan, &outcome))
-                }
-                AnyPlan::Side(plan) => {
-                    let violation = plan.run().violation;
-                    violation.map(|violation| side_report(&plan, &violation, "plan"))
-                }
-            };
-            if let Some(failure) = failure {
-                panic!("{}\n{failure}", path.display());
+        let paths = saved_plans(folder);
+        let all = 0..paths.len() as u64;
+        let path_at = |at| &paths[at as usize];
+        let runner = |path: &&PathBuf| failure_of(path);
+        let mut failures = Vec::new();
+        campaign(all, jobs(), path_at, runner, |path, failure| {
+            failures.extend(failure.map(|failure| format!("{}\n{failure}", path.display())));
+            failures.len() < FAILURES_MAX
+        });
+        assert!(failures.is_empty(), "\n{}", failures.join("\n"));
+    }
+
+    /// Runs a saved plan. Returns its report if it fails, or the reason why it cannot be loaded.
+    fn failure_of(path: &Path) -> Option<String> {
+        match AnyPlan::load(path) {
+            Ok(AnyPlan::Cluster(plan)) => {
+                let outcome = run(&plan, false);
+                outcome.violation.is_some().then(|| report(&plan, &outcome))
             }
+            Ok(AnyPlan::Side(plan)) => {
+                let violation = plan.run().violation;
+                violation.map(|violation| side_report(&plan, &violation, "plan"))
+            }
+            Err(error) => Some(error),
         }
     }
 
@@ -201,7 +219,7 @@ mod simulated {
 #[test]
 fn the_simulation_runs_with_its_compiler_flag() {
     let status = std::process::Command::new(env!("CARGO"))
-        .args(["test", "-p", "sisyphus-sim"])
+        .args(["test", "-p", "sisyphus-sim", "--tests", "--test", "seeds"])
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .env_remove("RUSTFLAGS")
         .env("CARGO_ENCODED_RUSTFLAGS", "--cfg\u{1f}madsim")

@@ -1,6 +1,7 @@
 //! The integration tests: everything that needs whole nodes, sockets or processes. They are one program, because each
 //! program compiles and links much of the server again. `cargo test --test it api::` runs one group.
 
+mod all_seeds;
 mod api;
 mod backups;
 mod certificates;

@@ -113,7 +113,6 @@ impl Cluster {
 
     /// Reserves addresses for `size` nodes without starting them.
     pub fn reserve(name: &str, size: usize) -> Cluster {
-        shared::await_turn();
         let dir = empty_dir(name);
         let mut addresses = free_addresses(2 * size).into_iter();
         let mut address = || addresses.next().unwrap();

@@ -6,37 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use parking_lot::{Condvar, Mutex};
 use sisyphus::env::free_bytes;
-
-/// The most tests with clusters at a time. More cores bring no further disk, and slow syncs cause elections.
-const TURNS_MAX: usize = 4;
-
-static TURNS: Mutex<usize> = Mutex::new(0);
-static TURN_ENDED: Condvar = Condvar::new();
-
-/// The permission of a test to run clusters.
-struct Turn;
-
-impl Drop for Turn {
-    fn drop(&mut self) {
-        *TURNS.lock() -= 1;
-        TURN_ENDED.notify_one();
-    }
-}
-
-/// Waits until this test may run clusters. Its turn ends with its thread, so a second cluster never waits for the first.
-pub fn await_turn() {
-    thread_local! {
-        static TURN: Turn = {
-            let mut turns = TURNS.lock();
-            TURN_ENDED.wait_while(&mut turns, |turns| *turns == TURNS_MAX);
-            *turns += 1;
-            Turn
-        };
-    }
-    TURN.with(|_| {});
-}
 
 /// The free space that a test with servers needs: their reserve, below which they refuse puts, and room for its data.
 const FREE_BYTES_MIN: u64 = 2 << 30;
