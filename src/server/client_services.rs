@@ -1,7 +1,5 @@
 //! The services and routes of the port for clients.
 
-mod reflection;
-
 use std::sync::Arc;
 
 use axum::{http::Uri, response::Response};
@@ -11,31 +9,19 @@ use super::{
     connections::FileShares,
     console,
     dispatch::{ClientHandler, GrpcServices, LongRequests, ServiceHandler},
-    health,
     http::App,
     json,
     messages::MessageRules,
     ports::Ports,
-    repair::RepairService,
-    shards::ShardsService,
 };
 use crate::{
     api::{
         auth::{Authenticator, Passwords},
-        grpc::{
-            AuthService, ClusterService, ConcurrencyService, Frontend, KvService, LeaseService,
-            WatchService,
-        },
+        grpc::{ConcurrencyService, Frontend, KvService, LeaseService, WatchService},
     },
     env::task::{Semaphore, Tasks, watch},
     proto::{
-        etcdserverpb::{
-            auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
-            lease_server::LeaseServer, maintenance_server::MaintenanceServer,
-            watch_server::WatchServer,
-        },
-        repair::repair_server::RepairServer,
-        shards::shards_server::ShardsServer,
+        etcdserverpb::{kv_server::KvServer, lease_server::LeaseServer, watch_server::WatchServer},
         v3electionpb::election_server::ElectionServer,
         v3lockpb::lock_server::LockServer,
     },
@@ -92,35 +78,28 @@ impl Ports<'_> {
         let leases = LeaseService::new(frontend.clone(), stopping.clone());
         let queues = ConcurrencyService::new(frontend.clone(), stopping.clone());
         let long_requests = LongRequests::new(self.gateway.clone(), stopping.clone());
-        let health = health::service(tasks, self.gateway.clone(), self.clock.clone(), stopping);
+        let for_operators = sisyphus_admin::routes(
+            frontend.clone(),
+            self.gateway.clone(),
+            self.directory.clone(),
+            self.maintenance(frontend.clone()),
+            self.clock.clone(),
+            tasks,
+            stopping,
+        );
         let rules = Arc::new(MessageRules {
             gateway: self.gateway.clone(),
             auth,
             bytes_max: 2 * limits.value_bytes_max + MESSAGE_OVERHEAD,
         });
         let offload = frontend.offload.clone();
-        let kv = KvService::new(frontend.clone());
-        let others = Routes::new(ClusterServer::new(ClusterService::new(
-            frontend.clone(),
-            self.directory.clone(),
-        )))
-        .add_service(KvServer::new(kv.clone()))
-        .add_service(MaintenanceServer::new(self.maintenance(frontend.clone())))
-        .add_service(ShardsServer::new(ShardsService {
-            frontend: frontend.clone(),
-            gateway: self.gateway.clone(),
-        }))
-        .add_service(RepairServer::new(RepairService {
-            frontend: frontend.clone(),
-            gateway: self.gateway.clone(),
-        }))
-        .add_service(AuthServer::new(AuthService::new(frontend)))
-        .add_service(WatchServer::from_arc(watches.clone()))
-        .add_service(LeaseServer::new(leases))
-        .add_service(LockServer::new(queues.clone()))
-        .add_service(ElectionServer::new(queues))
-        .add_service(health);
-        let others = reflection::add_to(others);
+        let kv = KvService::new(frontend);
+        let others = for_operators
+            .add_service(KvServer::new(kv.clone()))
+            .add_service(WatchServer::from_arc(watches.clone()))
+            .add_service(LeaseServer::new(leases))
+            .add_service(LockServer::new(queues.clone()))
+            .add_service(ElectionServer::new(queues));
         let others = Routes::from(others.into_axum_router().fallback(unsupported_method));
         let grpc = Arc::new(GrpcServices {
             kv,

@@ -10,7 +10,7 @@
 //! | `certificates`, `data_directory`, `pod_account` | the files of the machine that a node reads |
 //! | `connections` | limits, timeouts and encryption of connections |
 //! | `messages` | the checks of a message before it is decoded: size, caller, fields, memory |
-//! | `dispatch`, `unary`, `health`, `shards`, `repair` | dispatch of gRPC calls to their service; gRPC's health service; the administration of shards and of their repairs |
+//! | `dispatch`, `unary` | dispatch of gRPC calls to their service, here or in [`sisyphus_admin`] |
 //! | `list_message`, `pieces` | large responses, encoded as fast as their client reads |
 //! | [`http`] | HTTP API, probes |
 //! | `json` | etcd's protocol as JSON over HTTP |
@@ -27,7 +27,6 @@ mod data_directory;
 mod dispatch;
 #[cfg(test)]
 mod error_table;
-mod health;
 pub mod http;
 mod json;
 mod list_message;
@@ -39,10 +38,8 @@ mod pieces;
 mod pod_account;
 mod ports;
 mod process_health;
-mod repair;
 mod self_signed;
 mod server;
-mod shards;
 pub mod timeline;
 mod unary;
 

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, path::Path};
 use crate::{code, code_spans, manifests::manifest, none, overview, sources, workspace::shipped};
 
 /// The layer of every crate of the server. It depends on crates of lower layers.
-const LAYERS: [(&str, u32); 27] = [
+const LAYERS: [(&str, u32); 28] = [
     ("base", 0),
     ("config", 0),
     ("input", 0),
@@ -30,9 +30,10 @@ const LAYERS: [(&str, u32); 27] = [
     ("resp", 9),
     ("api", 10),
     ("lifecycle", 10),
-    ("server", 11),
-    ("server-cli", 12),
-    ("sicli", 13),
+    ("admin", 11),
+    ("server", 12),
+    ("server-cli", 13),
+    ("sicli", 14),
 ];
 
 /// Imports within layer 0: a configuration consists of basic types, has a seed, and is typed by users.

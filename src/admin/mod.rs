@@ -1,0 +1,71 @@
+//! The gRPC services for operators: members, maintenance, users, shards, repairs, health and reflection.
+//!
+//! Tonic's code for streams and codecs is compiled once for each method, and two thirds of all methods are here. No read or
+//! write passes through them. So they have a crate of their own, which the profile `release` does not optimise. The
+//! handlers of etcd's methods are in [`sisyphus_api`], and are optimised.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `shards`, `repair` | the administration of shards and of their repairs |
+//! | `health`, `reflection` | the standard services of gRPC |
+
+mod health;
+mod reflection;
+mod repair;
+mod shards;
+
+// The names by which the files of this crate import other layers.
+use sisyphus_api as api;
+use sisyphus_base::types;
+use sisyphus_cluster::Directory;
+use sisyphus_env as env;
+use sisyphus_gateway as gateway;
+use sisyphus_machine as machine;
+use sisyphus_node as node;
+use sisyphus_proto::generated as proto;
+use tonic::service::Routes;
+
+use self::{
+    api::grpc::{AuthService, ClusterService, Frontend, MaintenanceService},
+    env::{
+        Clock,
+        task::{Tasks, watch},
+    },
+    gateway::Gateway,
+    proto::{
+        etcdserverpb::{
+            auth_server::AuthServer, cluster_server::ClusterServer,
+            maintenance_server::MaintenanceServer,
+        },
+        repair::repair_server::RepairServer,
+        shards::shards_server::ShardsServer,
+    },
+    repair::RepairService,
+    shards::ShardsService,
+};
+
+/// Returns the routes of all these services. The task that follows the node's health ends when `stopping` is true.
+pub fn routes(
+    frontend: Frontend,
+    gateway: Gateway,
+    directory: Directory,
+    maintenance: MaintenanceService,
+    clock: Clock,
+    tasks: &mut Tasks,
+    stopping: watch::Receiver<bool>,
+) -> Routes {
+    let members = ClusterService::new(frontend.clone(), directory);
+    let routes = Routes::new(ClusterServer::new(members))
+        .add_service(MaintenanceServer::new(maintenance))
+        .add_service(ShardsServer::new(ShardsService {
+            frontend: frontend.clone(),
+            gateway: gateway.clone(),
+        }))
+        .add_service(RepairServer::new(RepairService {
+            frontend: frontend.clone(),
+            gateway: gateway.clone(),
+        }))
+        .add_service(AuthServer::new(AuthService::new(frontend)))
+        .add_service(health::service(tasks, gateway, clock, stopping));
+    reflection::add_to(routes)
+}
