@@ -134,18 +134,22 @@ async fn the_leader_reports_members_that_do_not_answer() {
 
 #[tokio::test]
 async fn syncs_of_the_log_are_measured_apart_from_those_of_tables() {
+    const PUTS: u32 = 200;
+    /// A node that serves still writes its marker and its first events, at times of its own.
+    const SYNCS_AFTER_START_MAX: f64 = 20.0;
     let node = SingleNode::start().await;
     let to = node.addresses.client;
     let log = "etcd_disk_wal_fsync_duration_seconds_count";
-    let before = value(to, log).await.unwrap();
     let tables = "etcd_disk_backend_commit_duration_seconds_count";
-    let tables_before = value(to, tables).await;
-    for _ in 0..10 {
+    let tables_before = value(to, tables).await.unwrap();
+    let before = value(to, log).await.unwrap();
+    for _ in 0..PUTS {
         send(to, "PUT /v1/kv/k", &[], b"v").await;
     }
     let after = value(to, log).await.unwrap();
-    assert!(after >= before + 10.0, "{before} to {after}");
-    assert_eq!(value(to, tables).await, tables_before);
+    assert!(after >= before + f64::from(PUTS), "{before} to {after}");
+    let others = value(to, tables).await.unwrap() - tables_before;
+    assert!(others <= SYNCS_AFTER_START_MAX, "{others}");
     let same = "sisyphus_fsync_duration_seconds_count{files=\"log\"}";
     assert!(value(to, same).await.unwrap() >= after);
 }
