@@ -32,6 +32,8 @@ pub(super) fn reuse(from: &Path, to: &Path) -> Result<(), String> {
             let extension = file.extension().unwrap_or_default().to_string_lossy();
             let is_compiled = LIBRARY_EXTENSIONS.contains(&&*extension);
             match part {
+                // The temporary directory of a compiler that is running.
+                "deps" if file.iter().count() > 1 => {}
                 "deps" if is_compiled => files::link(&old, &new)?,
                 "deps" if extension != "d" => {}
                 _ => files::copy_with_time(&old, &new)?,
@@ -57,6 +59,7 @@ mod tests {
             "deps/bytes-1.d",
             "deps/libsisyphus-2.rlib",
             "deps/seeds-3",
+            "deps/rmetaXYZ/full.rmeta",
         ] {
             files::write(&from.join(name), b"x").unwrap();
         }
