@@ -4,14 +4,17 @@ use std::time::Duration;
 
 use sisyphus::env::{
     Clock,
-    task::{JoinHandle, spawn},
+    task::{JoinHandle, spawn, timeout},
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
 };
 
-use crate::{robustness::write_through_all, support::Cluster};
+use crate::{
+    robustness::write_through_all,
+    support::{Cluster, PATIENCE},
+};
 
 /// Memory that a node may take for all clients: the budget of 256 MiB, as much again for what the kernel and the
 /// protocol have received, and what it needs without clients.
@@ -68,10 +71,16 @@ async fn unread_responses_take_bounded_memory() {
         stream.write_all(request).await.unwrap();
         unread.push(stream);
     }
-    Clock::system().sleep(PRESSURE_TIME).await;
+    // Reading the value so often takes CPU time, so the duration of this write depends on the machine's load.
+    client.put("small".into(), "v".into()).await.unwrap();
+    for stream in &unread {
+        let mut first = [0];
+        let answered = timeout(PATIENCE, stream.peek(&mut first)).await;
+        // The server may have closed the connection.
+        let _ = answered.expect("each request is answered");
+    }
     write_through_all(&cluster, 20).await;
-    let memory = cluster.memory_mib(0);
-    assert!(memory < MEMORY_MIB_MAX, "{memory} MiB");
+    cluster.assert_peak_below(0, MEMORY_MIB_MAX);
     // A client that does read gets a complete response or an error, even now.
     let mut first = vec![0; 12];
     unread[0].read_exact(&mut first).await.unwrap();
