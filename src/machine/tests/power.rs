@@ -6,6 +6,9 @@ use crate::env::task::{self, block_on};
 /// Turns that the engine's background work gets after each entry.
 const TURNS: usize = 20;
 
+/// The threads that share the points of failure. A run mostly waits for the engine's timers.
+const THREADS: usize = 8;
+
 /// Some of everything: entries that fill several memtables.
 fn entries() -> Vec<Bytes> {
     let keys = ["a", "b", "c", "d"];
@@ -99,24 +102,32 @@ async fn assert_same(machine: &Machine, other: &Machine) {
     }
 }
 
+/// Fails the power at every [`THREADS`]th operation from `first` on. Returns the number of recoveries with data.
+async fn fail_while_applying(first: u64) -> usize {
+    let calm = calm().await;
+    let mut recoveries_with_data = 0;
+    for operations in (first..).step_by(THREADS) {
+        let disk = MemDisk::new();
+        disk.stop_after(operations);
+        let durable = run_into_failure(&disk, &calm.log).await;
+        recover(disk.restart(), &calm, durable).await;
+        recover(disk.restart_keeping_unsynced(), &calm, durable).await;
+        recoveries_with_data += usize::from(durable.index > 0);
+        if disk.operations() < operations {
+            break;
+        }
+    }
+    recoveries_with_data
+}
+
 #[test]
 fn applying_survives_every_loss_of_power() {
-    block_on(async {
-        let calm = calm().await;
-        let mut recoveries_with_data = 0;
-        for operations in 0.. {
-            let disk = MemDisk::new();
-            disk.stop_after(operations);
-            let durable = run_into_failure(&disk, &calm.log).await;
-            recover(disk.restart(), &calm, durable).await;
-            recover(disk.restart_keeping_unsynced(), &calm, durable).await;
-            recoveries_with_data += usize::from(durable.index > 0);
-            if disk.operations() < operations {
-                break;
-            }
-        }
-        assert!(recoveries_with_data > 50, "{recoveries_with_data}");
+    let recoveries_with_data: usize = std::thread::scope(|scope| {
+        let start = |first| scope.spawn(move || block_on(fail_while_applying(first)));
+        let threads = Vec::from_iter((0..THREADS as u64).map(start));
+        threads.into_iter().map(|it| it.join().unwrap()).sum()
     });
+    assert!(recoveries_with_data > 50, "{recoveries_with_data}");
 }
 
 #[test]

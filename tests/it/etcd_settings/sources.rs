@@ -136,7 +136,9 @@ fn flags_have_the_syntax_of_go_and_the_meanings_of_etcd() {
             json!(2_000),
         ),
     ] {
-        let _process = site.start(&format!("etcd {} {flags}", a.flags("http")));
+        // Each start waits for an election. The flags of a row override these.
+        let timers = "--heartbeat-interval=20 --election-timeout=100";
+        let _process = site.start(&format!("etcd {} {timers} {flags}", a.flags("http")));
         assert_eq!(a.config().pointer(field), Some(&expected), "{flags}");
     }
 }
