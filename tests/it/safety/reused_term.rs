@@ -8,11 +8,18 @@ use crate::support::{Cluster, introduced};
 /// The number of attempts to end all lives in the same term. An election may take several.
 const ATTEMPTS: usize = 10;
 
+/// The writes that follow that of the key. A start adds a few entries of its own, so logs differ in length, and a leader appends
+/// its surplus to the other logs. That surplus must not contain the key.
+const LATER_WRITES: usize = 10;
+
 /// Writes the key, kills the nodes once all have applied that, and keeps their directories under the name of the value.
 /// Returns the last term.
 async fn live(cluster: &mut Cluster, value: &str) -> u64 {
     let one = Caller::of(cluster, 0).await.ready().await;
     one.put("key", value).await;
+    for _ in 0..LATER_WRITES {
+        one.put("later", value).await;
+    }
     for at in 0..3 {
         assert_eq!(value_at(cluster, at).await, b64(value));
     }
