@@ -4,7 +4,8 @@
 //!   later, it may as well come now.
 //! * A placement must not make an unplaced operation impossible (`demand.rs`).
 //! * A put is placed only if another operation waits for its value, or if its time is up. If it comes earlier in some
-//!   order, the operation after it is possible without it, and may come first.
+//!   order, the operation after it is possible without it, and may come first. The exception is a put that a write with
+//!   an unknown outcome undoes before the present value is replaced: later there may be no place where it is not seen.
 //! * Of several writes with equal effects, the one whose time is up first is placed. The other one may take the
 //!   place that the first one has in any valid order.
 //! * A write with an unknown outcome is placed only directly before an operation that is impossible without
@@ -109,6 +110,8 @@ impl Search<'_> {
         let known = &self.register.known;
         possible.sort_unstable_by_key(|at| (known[*at].step, known[*at].completed));
         possible.dedup_by_key(|at| known[*at].step);
+        let may_be_undone = possible.iter().any(|at| !known[*at].step.overwrites())
+            && self.may_restore_before(known[blocking].completed);
         for at in possible {
             let operation = &known[at];
             let own = (at == blocking).then_some(operation.completed);
@@ -119,7 +122,7 @@ impl Search<'_> {
                 } => {
                     let value = Some(value);
                     let keeps = value == self.position.search.state.value;
-                    let last = (keeps || wanted.any).then_some(u32::MAX);
+                    let last = (keeps || wanted.any || may_be_undone).then_some(u32::MAX);
                     own.or(wanted.urgency(value)).or(last)
                 }
                 _ => Some(operation.completed),
@@ -130,6 +133,12 @@ impl Search<'_> {
                 moves.push((order, Move::Next(Placement::Known(at))));
             }
         }
+    }
+
+    /// Returns whether an unused write with an unknown outcome that began before `limit` leaves the present value.
+    fn may_restore_before(&self, limit: u32) -> bool {
+        let mut restoring = self.maybes.leaving(self.position.search.state.value);
+        restoring.any(|maybe| self.register.maybe[maybe].invoked < limit)
     }
 
     /// Adds the writes with unknown outcomes that began before `limit` and enable something: an operation that waits,

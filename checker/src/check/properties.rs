@@ -251,6 +251,19 @@ fn a_placed_unknown_write_is_not_mistaken_for_an_answered_one() {
     assert!(searched(&register_of(&history)));
 }
 
+/// A put overlaps the creation of a key, and is never read. It came first, and a deletion without an answer has undone it.
+#[test]
+fn a_put_may_be_undone_by_a_write_with_an_unknown_outcome() {
+    let shape = HistoryShape {
+        processes: 3,
+        operations: 7,
+        unknown_per_mille: 118,
+        ..LARGE
+    };
+    let history = History::pair(correct_events(shape, 17_595_176_413_576_532_198)).unwrap();
+    assert!(assert_agreement(&history).unwrap());
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
