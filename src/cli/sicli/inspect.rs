@@ -158,10 +158,22 @@ pub(super) async fn config(
     let invalid =
         |error: &dyn std::fmt::Display| CommandError::unknown(format!("the response: {error}"));
     let config: Value = serde_json::from_slice(&page).map_err(|error| invalid(&error))?;
-    let file = to_toml(&config).unwrap_or(toml::Value::Boolean(false));
+    let file = without_repeated_addresses(config.clone());
+    let file = to_toml(&file).unwrap_or(toml::Value::Boolean(false));
     let file = toml::to_string(&file).map_err(|error| invalid(&error))?;
     output.answer(file.trim_end(), &config)?;
     Ok(0)
+}
+
+/// Removes the addresses in `listen` that repeat a listen URL. In a file they would conflict with a flag that changes the URLs.
+fn without_repeated_addresses(mut config: Value) -> Value {
+    for purpose in ["client", "peer", "metrics"] {
+        let has_urls = config["startup"][format!("listen_{purpose}_urls")][0].is_string();
+        if has_urls && let Some(address) = config.pointer_mut(&format!("/listen/{purpose}")) {
+            *address = Value::Null;
+        }
+    }
+    config
 }
 
 /// Converts JSON to TOML, where an absent field stands for null.

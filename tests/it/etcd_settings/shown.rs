@@ -151,6 +151,8 @@ fn the_first_listen_urls_are_shown_as_listen_addresses() {
     ] {
         let line = format!("{line} --listen-metrics-urls={url}");
         site.restart_as_shown(&line, &format!("http://{}", a.client));
+        let changed = format!("--listen-client-urls=http://{second}");
+        site.assert_valid(&format!("sisyphus serve --config node.toml {changed}"));
         let _process = site.start(&line);
         let expected = json!({ "peer": a.peer, "client": a.client, "metrics": address });
         assert_eq!(a.config()["listen"], expected);
