@@ -8,7 +8,7 @@
 //! |---|---|
 //! | an entry of that term with the tag | that of the entry |
 //! | an entry of a later term first | not done: the write can be sent again |
-//! | a snapshot first, or nothing because its disk has stalled | unknown |
+//! | a snapshot first, or nothing because its disk hangs | unknown |
 //! | nothing, and the leader still leads and says twice that it does not know | unknown |
 
 use std::collections::BTreeMap;

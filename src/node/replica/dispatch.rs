@@ -184,10 +184,10 @@ impl Dispatch<'_> {
     }
 
     /// Ends the requests that have waited too long for a leader, and repeats those that it has not answered. A replica that
-    /// `is_stalled` would not find their outcome in its log.
-    pub fn tick(&mut self, is_stalled: bool) {
+    /// `is_stuck` would not find their outcome in its log.
+    pub fn tick(&mut self, is_stuck: bool) {
         self.proposer.pending.sweep();
-        if is_stalled {
+        if is_stuck {
             self.stop_tracing();
         }
         let group = &*self.group;

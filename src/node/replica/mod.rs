@@ -181,7 +181,7 @@ impl Replica {
     fn tick(&mut self) {
         self.commit_notice.tick();
         self.group.raft.tick(self.group.clock.now_us());
-        if self.disk.has_stalled_after_transfer() && !self.group.is_leader() {
+        if self.disk.hangs() && !self.group.is_leader() {
             self.dispatch().release_callers();
         }
         let group = &mut self.group;
@@ -196,8 +196,8 @@ impl Replica {
         followers::publish(group, &self.progress.board);
         self.proposer.write_times.tick(group);
         self.transfers.begin_due(group);
-        let is_stalled = self.is_stalled();
-        self.dispatch().tick(is_stalled);
+        let is_stuck = self.refuses_entries() || self.disk.hangs();
+        self.dispatch().tick(is_stuck);
         self.consistency.tick(&mut self.group);
         for id in self.reads.tick(self.group.limits.election_ticks) {
             self.ask(id);
@@ -410,15 +410,15 @@ impl Replica {
         }
     }
 
-    /// Returns true while this replica applies no new entries.
-    fn is_stalled(&self) -> bool {
-        let group = &self.group;
-        self.space.spares_disk(group) || self.disk.has_stalled() || group.applier.cannot_apply()
+    /// Returns true while this replica stores or applies no new entries, however fast its disk is.
+    fn refuses_entries(&self) -> bool {
+        self.space.spares_disk(&self.group) || self.group.applier.cannot_apply()
     }
 
     /// Publishes the status, and processes queued requests after a change of leader.
     fn publish(&mut self) {
-        let (group, is_stalled) = (&self.group, self.is_stalled());
+        let group = &self.group;
+        let is_stalled = self.refuses_entries() || self.disk.has_stalled();
         let pending = self.proposer.pending.len() + self.forwards.waiting();
         self.progress.publish(group, is_stalled, pending);
         (self.progress.board).set_log_offset(self.proposer.log_clock().offset_us());

@@ -19,6 +19,10 @@ use crate::{
 /// A write stalls if it takes this number of election timeouts.
 const STALL_TIMEOUTS: u32 = 2;
 
+/// A write hangs if it takes this number of election timeouts. Callers are then told that their outcome is unknown, which most
+/// cannot retry, so a disk that is merely busy must not reach it.
+const HANG_TIMEOUTS: u32 = 16;
+
 /// A voter is a better leader if its disk has needed at most this part of the time.
 const FASTER: u32 = 3;
 
@@ -95,10 +99,9 @@ impl DiskWatch {
         self.is_writing && self.writing_ticks >= self.election_ticks
     }
 
-    /// Returns true if the disk has been stalled for so long that the successor of this leader has committed what it
-    /// could.
-    pub(crate) fn has_stalled_after_transfer(&self) -> bool {
-        let ticks = self.election_ticks.saturating_mul(3 * STALL_TIMEOUTS);
+    /// Returns true if the disk has been stalled for so long that callers should no longer wait for it.
+    pub(crate) fn hangs(&self) -> bool {
+        let ticks = self.election_ticks.saturating_mul(HANG_TIMEOUTS);
         self.is_writing && self.writing_ticks >= ticks
     }
 

@@ -9,6 +9,7 @@ use sisyphus::{
     config::Limits,
     env::{Clock, Disk, Inbound, MemDisk, task::spawn},
     gateway::Consistency,
+    machine::VERSION,
     node::{self, Node, RequestError, StartError},
     rpc::{self, Envelope, PeerBody, StateHash},
     types::{NodeId, ShardId},
@@ -70,6 +71,32 @@ async fn a_leader_with_a_stalled_disk_transfers_leadership() {
     cluster.stalled.lock().clear();
     let done = stuck.await.unwrap();
     assert!(done.is_ok(), "the followers commit the write: {done:?}");
+}
+
+#[tokio::test]
+async fn a_node_with_a_slow_disk_finds_the_outcome_of_a_write_after_its_leader_is_lost() {
+    let mut cluster = Cluster::new(5, long_election_timeout()).await;
+    let leader = cluster.leader().await;
+    let slow = NodeId(leader.0 % 5 + 1);
+    let gateway = cluster.gateways[&slow].clone();
+    let host = cluster.net.nodes.lock()[&slow].clone();
+    while host.cluster_version(ShardId(0)) < VERSION {
+        write(&gateway, "k", "1").await;
+    }
+    cluster.stalled.lock().insert(slow);
+    write(&cluster.gateways[&leader], "k", "2").await;
+    cluster.power_loss(leader);
+    let writer = gateway.clone();
+    let forwarded = spawn(async move { write(&writer, "k", "3").await });
+    let is_stalled_under_successor = || {
+        let raft = gateway.status().shards[0].raft;
+        raft.is_stalled && raft.leader.is_some_and(|next| next != leader)
+    };
+    while !is_stalled_under_successor() {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    cluster.stalled.lock().clear();
+    forwarded.await.expect("the write succeeds");
 }
 
 #[tokio::test]
