@@ -187,8 +187,10 @@ impl Applier {
         let mut scanned = None;
         let (mut due, mut has_stamp) = (Vec::new(), false);
         let stalled_us = self.machine.stalled_us();
+        let applied = self.machine.applied().index;
         let commands = entries
             .iter()
+            .filter(|(entry, _)| entry.at.index > applied)
             .filter_map(|(entry, _)| match &entry.payload {
                 Payload::Command { data, .. } => Some(data),
                 Payload::Noop | Payload::Membership(_) => None,
