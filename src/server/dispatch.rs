@@ -95,7 +95,6 @@ fn ended_early(error: RequestError) -> Response<Body> {
 }
 
 /// Everything that the client port serves.
-#[derive(Clone)]
 pub(super) struct ClientHandler {
     /// The services for gRPC calls.
     pub grpc: Arc<GrpcServices>,

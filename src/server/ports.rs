@@ -79,6 +79,7 @@ impl Ports<'_> {
         let [client_urls, _, metrics_urls] = self.settings.startup.addresses();
         let options = Arc::new(self.settings.startup.clone());
         let services = self.client_handler(app.clone(), files, tasks, stopping.clone());
+        let services: SharedHandler = Arc::new(services);
         let filtered = ClientFilter {
             options: options.clone(),
             inner: services.clone(),
@@ -97,11 +98,11 @@ impl Ports<'_> {
         let needs_tls = !client.allow_plain && client_urls.iter().all(|url| !url.is_plain);
         let http: SharedHandler = Arc::new(ClientFilter {
             options,
-            inner: HttpOnlyHandler {
+            inner: Arc::new(HttpOnlyHandler {
                 json: services,
                 probes: ServiceHandler(app.clone().probes()),
                 client_tls: client.tls.clone().filter(|_| needs_tls),
-            },
+            }),
         });
         for (listener, url) in sockets
             .http

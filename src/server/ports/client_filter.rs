@@ -8,7 +8,7 @@ use tonic::body::Body;
 
 use crate::{
     api::auth::CommonName,
-    connections::{Handler, PendingResponse, RequestBody, is_grpc},
+    connections::{Handler, PendingResponse, RequestBody, SharedHandler, is_grpc},
     options::StartupOptions,
     tls::Security,
 };
@@ -17,12 +17,12 @@ use crate::{
 const GATEWAY_PATHS: [&str; 2] = ["/v3/", "/v3beta/"];
 
 /// A handler that applies the restrictions before another one executes a request.
-pub(super) struct ClientFilter<H> {
+pub(super) struct ClientFilter {
     pub options: Arc<StartupOptions>,
-    pub inner: H,
+    pub inner: SharedHandler,
 }
 
-impl<H: Handler> Handler for ClientFilter<H> {
+impl Handler for ClientFilter {
     fn call(&self, mut request: Request<RequestBody>) -> PendingResponse {
         if let Some(refusal) = self.refusal(&request) {
             return Box::pin(ready(refusal.into_response().map(Body::new)));
@@ -34,7 +34,7 @@ impl<H: Handler> Handler for ClientFilter<H> {
     }
 }
 
-impl<H> ClientFilter<H> {
+impl ClientFilter {
     /// Returns the response to a request that must not be executed.
     fn refusal(&self, request: &Request<RequestBody>) -> Option<(StatusCode, &'static str)> {
         if self.options.json_api == Some(false) && is_json_api(request) {

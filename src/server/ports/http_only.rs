@@ -11,22 +11,22 @@ use tonic::{Status, body::Body};
 
 use super::client_filter::is_json_api;
 use crate::{
-    connections::{Handler, PendingResponse, RequestBody, is_grpc},
+    connections::{Handler, PendingResponse, RequestBody, SharedHandler, is_grpc},
     dispatch::ServiceHandler,
     tls::{Security, TlsContext},
 };
 
 /// The handler of such a listener. A filter in front of it turns the JSON API off.
-pub(super) struct HttpOnlyHandler<H> {
+pub(super) struct HttpOnlyHandler {
     /// The handler of the client port.
-    pub json: H,
+    pub json: SharedHandler,
     /// The routes for operators.
     pub probes: ServiceHandler<Router>,
     /// The certificates of the client port; `None` if it accepts plain connections.
     pub client_tls: Option<TlsContext>,
 }
 
-impl<H> HttpOnlyHandler<H> {
+impl HttpOnlyHandler {
     /// Returns true if the JSON API is open to the connection of a request. etcd passes it on to its gRPC port, and shows its own
     /// certificate there. So a plain connection needs none if that one is accepted.
     fn admits(&self, request: &Request<RequestBody>) -> bool {
@@ -35,7 +35,7 @@ impl<H> HttpOnlyHandler<H> {
     }
 }
 
-impl<H: Handler> Handler for HttpOnlyHandler<H> {
+impl Handler for HttpOnlyHandler {
     fn call(&self, request: Request<RequestBody>) -> PendingResponse {
         if is_grpc(&request) {
             let text = "--listen-client-http-urls serve no gRPC: use one of --listen-client-urls";
