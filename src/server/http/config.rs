@@ -13,8 +13,8 @@ pub(super) async fn show(State(app): State<App>) -> Response {
     Json(with_listen_addresses(&app.settings)).into_response()
 }
 
-/// Enters the first address of each list of listen URLs into `listen`, where programs of release 0.3 read it. The result
-/// still loads as a file, and runs the same node.
+/// Enters one address of each list of listen URLs into `listen`, where programs of release 0.3 read it: the first that is
+/// not on loopback, if there is one. The result still loads as a file, and runs the same node.
 fn with_listen_addresses(settings: &Settings) -> Settings {
     let mut config = settings.starting_config();
     let listen = &mut config.listen;

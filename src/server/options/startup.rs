@@ -273,7 +273,7 @@ impl StartupOptions {
         })
     }
 
-    /// Enters the first address of each list into `config`.
+    /// Enters the first address of each list into `config`, in the order of [`ListenAddress::of_urls`].
     pub(super) fn set_first_addresses(&self, config: &mut Config) {
         let listen = &mut config.listen;
         for (urls, single) in [
