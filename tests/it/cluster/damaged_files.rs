@@ -7,6 +7,7 @@ use std::{
 };
 
 use sisyphus::{
+    config::Limits,
     env::{Disk, MemDisk, machine_rng, task::now},
     gateway::Consistency,
     rng::Rng,
@@ -78,7 +79,11 @@ async fn damaged_files_cause_errors_and_never_wrong_values() {
         PANICS.fetch_add(1, Ordering::Relaxed);
         usual(info);
     }));
-    let mut cluster = Cluster::new(1, sisyphus::config::Limits::test_min()).await;
+    let limits = Limits {
+        tick_ms: 2,
+        ..Limits::test_min()
+    };
+    let mut cluster = Cluster::new(1, limits).await;
     let id = cluster.leader().await;
     for number in 0..KEYS {
         write(cluster.at(1), &key(number), &content(number)).await;
