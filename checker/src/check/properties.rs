@@ -254,13 +254,28 @@ fn a_placed_unknown_write_is_not_mistaken_for_an_answered_one() {
 /// A put overlaps the creation of a key, and is never read. It came first, and a deletion without an answer has undone it.
 #[test]
 fn a_put_may_be_undone_by_a_write_with_an_unknown_outcome() {
-    let shape = HistoryShape {
-        processes: 3,
-        operations: 7,
-        unknown_per_mille: 118,
-        ..LARGE
+    let revision = None;
+    let created = Outcome::CompareAndSet {
+        succeeded: true,
+        revision,
     };
-    let history = History::pair(correct_events(shape, 17_595_176_413_576_532_198)).unwrap();
+    let deleted = Outcome::Delete {
+        deleted: true,
+        revision,
+    };
+    let seen = Some(Seen {
+        value: "a".into(),
+        mod_revision: None,
+    });
+    let read = Outcome::Get { seen, revision };
+    let history = history_of(vec![
+        (cas(None, "a"), created, 0, 3, true),
+        (put("b"), Outcome::Put { revision }, 1, 4, true),
+        (delete(), deleted, 2, 1, false),
+        (put("c"), Outcome::Put { revision }, 4, 1, false),
+        (get(), read.clone(), 7, 3, true),
+        (get(), read, 8, 3, true),
+    ]);
     assert!(assert_agreement(&history).unwrap());
 }
 
