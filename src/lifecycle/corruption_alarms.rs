@@ -1,9 +1,12 @@
-//! The alarm `CORRUPT`, which a node raises for the findings of its consistency check.
+//! The alarm `CORRUPT`, which a node raises for the findings of its consistency check, and for lost writes.
 
 use std::time::Duration;
 
 use crate::{
-    env::{Clock, task::timeout},
+    env::{
+        Clock,
+        task::{select, timeout},
+    },
     gateway::Gateway,
     machine::Caller,
     node::Node,
@@ -29,7 +32,15 @@ pub(super) struct CorruptionAlarms {
 impl CorruptionAlarms {
     /// Runs as long as the node `own`.
     pub async fn run(self, own: NodeId) {
-        self.report_quarantine(own).await;
+        select! {
+            biased;
+            () = self.report_own_findings(own) => {}
+            () = self.report_disagreements() => {}
+        }
+    }
+
+    /// Raises the alarm of the whole cluster while replicas differ.
+    async fn report_disagreements(&self) {
         // The comparisons go on, so a failed attempt is repeated, and a disarmed alarm returns while its cause lasts.
         loop {
             self.host.replicas_disagree().await;
@@ -47,15 +58,18 @@ impl CorruptionAlarms {
         }
     }
 
-    /// Raises an alarm if this node has set a wrong state aside, once.
-    async fn report_quarantine(&self, own: NodeId) {
-        while let Ok(true) = self.host.has_unreported_quarantine().await {
-            if self.raise(own).await {
-                // After an error the next start raises it again.
-                let _ = self.host.quarantine_reported().await;
-                return;
+    /// Raises the alarm of this member once for each wrong state that it has set aside, and for each loss that it records.
+    async fn report_own_findings(&self, own: NodeId) {
+        if !matches!(self.host.has_unreported_quarantine().await, Ok(true)) {
+            self.host.loss_recorded().await;
+        }
+        loop {
+            while !self.raise(own).await {
+                self.clock.sleep(PAUSE).await;
             }
-            self.clock.sleep(PAUSE).await;
+            // After an error the next start raises it again.
+            let _ = self.host.quarantine_reported().await;
+            self.host.loss_recorded().await;
         }
     }
 

@@ -50,6 +50,11 @@ impl Node {
                 }
             },
             PeerFrame::Claim(claim) => self.take_claim(from, claim),
+            PeerFrame::Notice(shard, notice) => {
+                if let Some(replica) = self.replica(shard) {
+                    (replica.peers).put(InboxMessage::Notice(notice), frame_bytes);
+                }
+            }
             PeerFrame::Replica(shard, mut body, report) => {
                 if let PeerBody::ForwardReply(reply) = body {
                     let writes = inner.remote_writes.upgrade();
@@ -60,7 +65,7 @@ impl Node {
                     }
                 }
                 if let Some(replica) = self.replica(shard) {
-                    (replica.peers).put(InboxMessage { from, body, report }, frame_bytes);
+                    (replica.peers).put(InboxMessage::Body { from, body, report }, frame_bytes);
                 }
             }
         }

@@ -156,7 +156,12 @@ impl Node {
         kept.map_err(RequestError::Invalid)
     }
 
-    /// Returns true if this node has set a wrong state aside, and has not raised an alarm for it.
+    /// Waits until a replica has recorded that writes may be lost. One waiter at a time.
+    pub async fn loss_recorded(&self) {
+        self.inner.findings.loss.notified().await;
+    }
+
+    /// Returns true if this node has set a wrong state aside or recorded a loss, and has not raised an alarm for it.
     pub async fn has_unreported_quarantine(&self) -> DiskResult<bool> {
         marks::is_unreported(&self.inner.disk).await
     }

@@ -8,18 +8,19 @@
 //! * A voter that knows of a committed entry which the candidate lacks says so, and the candidate gives up. Thus
 //!   a replica with the entry is elected, if one is available, and nothing is lost.
 //! * A follower compares the positions in every append with its committed entries, also those of an earlier process.
+//! * A follower also compares the position of every read index, so it serves no read from a history that has lost.
 //! * A leader compares the position in every acknowledgement with its own log.
+//! * A replica that hears from two leaders of one term reports that, and leaps to end the term.
 //!
-//! Once the leader has committed another entry, a majority has decided against the follower's. Then its state has
-//! to be replaced by that of the leader. Until then it acknowledges nothing, and the next leader may have the
-//! entry.
+//! A follower that contradicts its leader says so, acknowledges nothing, and no longer counts as active. If a majority
+//! contradicts, the leader's own state has to be replaced: it steps down, and does not campaign again.
 //!
-//! A follower that contradicts its leader says so, and no longer counts as active. If a majority contradicts, the
-//! leader's own state has to be replaced: it steps down, and does not campaign again.
+//! Otherwise the follower's state is replaced, once the leader has committed another entry. Both entries may have been committed,
+//! each in its own history. So the follower first waits for the patience of a roll call, in which a majority can outvote the leader.
 
-use super::Entry;
 use super::shared::SharedState;
-use crate::types::{LogPosition, NodeId};
+use super::{Entry, Raft};
+use crate::types::{LogPosition, NodeId, Term};
 
 /// A committed entry that the log of another replica lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +32,47 @@ pub struct LogConflict {
     pub peer: Option<NodeId>,
     /// A majority has committed another entry in its place. This replica's state is wrong, and must be replaced.
     pub is_outvoted: bool,
+}
+
+/// Evidence that acknowledged writes may be lost, for which the node keeps its files and raises the alarm.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LossFinding {
+    /// A quorum has lost entries that no voter has, and this replica is among them.
+    PassedOver {
+        /// The end of the most recent log that is left.
+        latest: LogPosition,
+        /// The voter with that log.
+        holder: NodeId,
+    },
+    /// A more recent log continues a history that this replica has lost.
+    Unfetchable {
+        /// The replica with that log.
+        holder: NodeId,
+    },
+    /// A term has two leaders.
+    SecondLeader {
+        /// The term.
+        term: Term,
+        /// The leader that this replica heard from last.
+        leader: NodeId,
+    },
+}
+
+#[doc(hidden)]
+impl Raft {
+    /// Removes and returns the evidence of a loss. The node answers with [`loss_recorded`](Raft::loss_recorded).
+    pub fn take_finding(&mut self) -> Option<LossFinding> {
+        self.shared.finding.take()
+    }
+
+    /// Ends a term in which `leader` is the second one.
+    pub(super) fn end_split_term(&mut self, leader: NodeId) {
+        if self.shared.roll_call.is_enabled() {
+            let term = self.shared.term;
+            self.shared.finding = Some(LossFinding::SecondLeader { term, leader });
+            self.leap(term);
+        }
+    }
 }
 
 impl SharedState {

@@ -163,8 +163,12 @@ impl Raft {
             self.shared.is_needed |= last < self.shared.log.last()
                 && !self.has_leader()
                 && !is_campaigning
-                && self.shared.recovering.is_none();
+                && self.shared.covers_loss(self.shared.log.last());
             self.report_committed(from, last);
+            if self.shared.takes_census() {
+                // The candidate may be a voter that this replica has forgotten.
+                self.shared.inquire(from);
+            }
         } else if let Role::PreCandidate(own) = &mut self.role {
             // Both would campaign and split the votes, which costs an extended timeout. The lower id goes first.
             let is_costly = self.shared.election_timeout.is_extended();
@@ -173,17 +177,17 @@ impl Raft {
     }
 
     /// Tells a candidate whose log ends at `last` that it lacks a committed entry, if it does. A replica that has
-    /// lost entries says nothing: it could not lead in place of the candidate.
+    /// lost entries or is outvoted says nothing: it could not lead in place of the candidate.
     fn report_committed(&mut self, candidate: NodeId, last: LogPosition) {
         let commit = self.shared.committed();
-        if last < commit && self.shared.recovering.is_none() {
+        if last < commit && self.shared.recovering.is_none() && !self.shared.is_outvoted() {
             self.shared.send(candidate, Body::LogBehind { commit });
         }
     }
 
     /// Answers a vote request of the present term. The first candidate whose log is at least as up to date
     /// receives the vote (§5.4.1); the reply leaves when the vote is durable. A replica that has lost entries
-    /// compares with the end that its log had, and votes for no candidate unless it knows that.
+    /// also compares with the end that its log had, or with the result of a census.
     pub(super) fn handle_vote(&mut self, from: NodeId, last: LogPosition) {
         let shared = &self.shared;
         let free = shared.vote.is_none() || shared.vote == Some(from);

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::shared::SharedState;
-use super::{Body, Entry, LogConflict, NotLeader};
+use super::{Body, Entry, LogConflict, NotLeader, NoticeBody};
 use crate::types::{Index, LogPosition, NodeId};
 
 /// The largest number of reads that wait for the next request to the leader; further ones are reported as
@@ -183,7 +183,7 @@ impl Follower {
             self.compare(shared, (matched, &[]), commit);
         }
         let last = shared.disk.durable();
-        let priority = shared.config.priority;
+        let priority = shared.priority();
         let promise_us = shared.promise_lease();
         shared.send(
             from,
@@ -197,6 +197,11 @@ impl Follower {
         if let Some(id) = shared.recovering {
             let last = self.verified.min(last);
             shared.send(from, Body::Recover { id, last });
+        }
+        let lag_ticks = shared.disk.lag_ticks(shared.log.last().index);
+        let is_busy = lag_ticks >= shared.config.election_ticks || has_backlog(shared);
+        if is_busy && shared.is_voter() {
+            shared.notify(from, NoticeBody::Busy);
         }
     }
 
@@ -224,9 +229,8 @@ impl Follower {
         if !self.compare(shared, (prev, &entries), commit) {
             return;
         }
-        let backlog = shared.log.bytes_between(shared.applied, shared.commit);
-        if backlog > shared.config.uncommitted_bytes_max as u64 {
-            // The state machine does not keep up. The append counts as lost until it does.
+        if has_backlog(shared) {
+            // The append counts as lost until the state machine has caught up.
             return;
         }
         if prev.index < shared.commit {
@@ -248,6 +252,7 @@ impl Follower {
             return;
         }
         self.verified = self.verified.max(end);
+        shared.contradiction_ticks = None;
         self.update_commit(shared, commit);
         if !is_announcement {
             self.accept(shared, end);
@@ -266,13 +271,15 @@ impl Follower {
         let Some(at) = shared.contradicted(prev, entries) else {
             return true;
         };
+        let ticks = *shared.contradiction_ticks.get_or_insert(0);
         shared.report_conflict(LogConflict {
             at,
             peer: self.leader,
-            is_outvoted: commit >= at.index,
+            is_outvoted: commit >= at.index && ticks >= shared.roll_call.patience(),
         });
         if let Some(leader) = self.leader.filter(|_| !shared.is_outvoted()) {
             shared.send(leader, Body::LogBehind { commit: at });
+            shared.send_report(leader, 0, true);
         }
         false
     }
@@ -339,7 +346,13 @@ impl Follower {
         (is_unannounced || shared.disk.is_ending_damage()) && !shared.is_voter()
     }
 
+    /// Lets the reads of a request be served at `index`, unless this replica has applied another history up to there.
     fn reads_confirmed(&mut self, shared: &mut SharedState, nonce: u64, index: Index) {
+        // A leader confirms reads only at an entry of its own term.
+        let term = shared.term;
+        if !self.compare(shared, (LogPosition { term, index }, &[]), index) {
+            return;
+        }
         let position = self
             .read_requests
             .iter()
@@ -351,4 +364,10 @@ impl Follower {
             self.update_commit(shared, index);
         }
     }
+}
+
+/// Returns whether the state machine lags so far that further entries are refused.
+fn has_backlog(shared: &SharedState) -> bool {
+    let backlog = shared.log.bytes_between(shared.applied, shared.commit);
+    backlog > shared.config.uncommitted_bytes_max as u64
 }

@@ -10,6 +10,7 @@ use super::reconfigure::CatchUpRound;
 use super::role::Transition;
 use super::sending::{send_commit, send_due};
 use super::shared::SharedState;
+use super::stall::ProgressWatch;
 use super::status::PeerStatus;
 use super::transfer::LeaderTransfer;
 use super::{Body, Entry, LogConflict, Membership, Payload, ProposeError};
@@ -36,6 +37,8 @@ pub(super) struct Leader {
     reads: ReadQueue,
     /// The send times of heartbeats, from which the ends of lease promises follow.
     pub lease: Lease,
+    /// The observation of the outstanding entries.
+    pub watch: ProgressWatch,
 }
 
 impl Leader {
@@ -58,6 +61,7 @@ impl Leader {
             ticks_since_round: 0,
             reads: ReadQueue::default(),
             lease: Lease::default(),
+            watch: ProgressWatch::default(),
         };
         leader.append(shared, Payload::Noop);
         leader
@@ -91,7 +95,8 @@ impl Leader {
     }
 
     /// Advances the timers by one tick. Steps down if a quorum has not answered for an election timeout: this
-    /// replica may have been replaced without knowing, and clients should not wait for it.
+    /// replica may have been replaced without knowing, and clients should not wait for it. It also does if its
+    /// entries reach no quorum.
     pub fn tick(&mut self, shared: &mut SharedState) -> Transition {
         self.ticks_since_round += 1;
         if self.ticks_since_round >= shared.config.heartbeat_ticks {
@@ -107,6 +112,10 @@ impl Leader {
             if !self.is_quorum_active(shared) {
                 return shared.step_down();
             }
+        }
+        let reached = self.quorum_index(shared);
+        if self.watch.has_stalled(shared, &self.peers, reached) {
+            return shared.step_down();
         }
         self.tick_transfer(shared)
     }
@@ -297,17 +306,21 @@ impl Leader {
         answer(shared, index, reads);
     }
 
-    /// Commits the entries up to the last one that a quorum holds durably, if that one is of this term: an
-    /// older entry that a quorum holds can still be overwritten (§5.4.2, figure 8). This replica's own log
-    /// counts like any other.
-    pub fn advance_commit(&mut self, shared: &mut SharedState) -> Transition {
+    /// Returns the last index that a quorum holds durably. This replica's own log counts like any other.
+    fn quorum_index(&self, shared: &SharedState) -> Index {
         let (own, durable) = (shared.id(), shared.disk.durable());
         let peers = &self.peers;
         let matched = |id| match id == own {
             true => durable,
             false => peers.get(&id).map_or(0, Progress::matched),
         };
-        let reached = shared.membership().quorum_value(matched);
+        shared.membership().quorum_value(matched)
+    }
+
+    /// Commits the entries up to the last one that a quorum holds durably, if that one is of this term: an
+    /// older entry that a quorum holds can still be overwritten (§5.4.2, figure 8).
+    pub fn advance_commit(&mut self, shared: &mut SharedState) -> Transition {
+        let reached = self.quorum_index(shared);
         if reached > shared.commit && shared.log.term_at(reached) == Some(shared.term) {
             shared.commit_to(reached);
             return self.finish_membership_change(shared);

@@ -111,11 +111,14 @@ impl RaftLog {
         self.term_at(position.index) == Some(position.term)
     }
 
-    /// Returns the position of the entry that this log has instead of the one at `position`. `None` if it is the
-    /// same, or if the log has none there.
+    /// Returns the position of the entry that this log has instead of the one at `position`. `None` if it may be the
+    /// same, or if the log has none there. For a compacted entry, the term of the base stands in as its upper bound.
     pub fn other_entry(&self, position: LogPosition) -> Option<LogPosition> {
         let LogPosition { index, .. } = position;
-        let term = self.term_at(index)?;
+        let term = match index < self.base.at.index {
+            true => self.base.at.term.min(position.term),
+            false => self.term_at(index)?,
+        };
         (term != position.term).then_some(LogPosition { term, index })
     }
 

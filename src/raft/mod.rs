@@ -44,8 +44,8 @@
 //!   the same term and a smaller index.
 //!
 //! A leader that a quorum has not answered for an election timeout steps down: it may have been replaced, and
-//! clients should not wait for it. Replicas with a lower priority have a longer, but bounded, election
-//! timeout.
+//! clients should not wait for it. So does one whose entries reach no quorum (`stall.rs`). Replicas with a lower
+//! priority have a longer, but bounded, election timeout.
 //!
 //! **Replication** (§5.3, `leader.rs`, `sending.rs`, `progress.rs`, `follower.rs`). The leader appends to its
 //! own log and sends each peer the entries that it lacks. Messages are created in `Ready`, so that commands
@@ -67,7 +67,8 @@
 //! **Reads** (§8, thesis §6.4, `reads.rs`). A read needs no log entry, but two conditions. A quorum must have
 //! answered a heartbeat that was sent after the read began, which proves that the leader still leads. And the
 //! leader must have committed an entry of its own term, because only then it knows the commit index of its
-//! predecessors. A follower requests the index from its leader and then serves the read itself.
+//! predecessors. A follower requests the index from its leader and then serves the read itself, unless it has
+//! committed another entry at that index.
 //!
 //! **Leases** (thesis §6.4.1, `lease.rs`) are optional. They save that heartbeat round, and rely on bounded
 //! clock drift. A replica that answers a heartbeat promises to vote for no other candidate for some time.
@@ -135,18 +136,21 @@
 //! acknowledged, and the replica may vote for a candidate that lacks the lost entries. Three kinds of loss can
 //! be repaired:
 //!
-//! * The disk reports the loss ([`Restored::damaged`]). The replica does not campaign, and votes only if it knows
-//!   where its log ended. It asks its leader for the end of the leader's log, follows, and has recovered when its
-//!   own log reaches that index (`follower.rs` explains why). The leader discards the replica's earlier
-//!   acknowledgements. If too few replicas are left to elect a leader, the shard waits instead of guessing.
+//! * The disk reports the loss ([`Restored::damaged`]). The replica votes only for a log that has what it lost, if
+//!   it knows where its log ended. It asks its leader for the end of the leader's log, follows, and has recovered
+//!   when its own log reaches that index (`follower.rs` explains why). The leader discards the replica's earlier
+//!   acknowledgements. If too few replicas are left to elect a leader, the shard waits until every voter has
+//!   answered, and then elects the most recent log (`census.rs`).
 //! * The disk does not report the loss, and the leader that received the acknowledgement still leads. Its
 //!   heartbeats contain the last position that the replica acknowledged. A replica that lacks this entry treats
 //!   its log as damaged from then on.
 //! * The disk does not report the loss, and a replica with the entries answers when this one starts. A started
-//!   replica first asks all voters for their terms and logs (`roll_call.rs`).
+//!   replica first asks all voters for their terms and logs (`roll_call.rs`). If the one with the most recent log
+//!   does not manage to lead, the others copy its entries (`fetch.rs`).
 //!
 //! Otherwise a committed entry may be on too few disks. `leap.rs` keeps the two histories apart, and `conflict.rs` describes
-//! how the replicas notice, and whose entry counts.
+//! how the replicas notice, and whose entry counts. `forgotten.rs` does the same for a replica that has lost voters of its
+//! membership too.
 //!
 //! # Invariants
 //!
@@ -192,8 +196,8 @@
 //!   rounds for the rest of the term, because that message may arrive at any later time.
 //! * **Repeated vote requests.** A candidate whose requests were lost tries again after its election timeout,
 //!   which is as short.
-//! * **Stepping down when the leader's disk stalls.** The core does not know how long a batch may take. The
-//!   node does, and transfers leadership.
+//! * **Stepping down when only the leader's disk stalls.** The followers commit without it. The node transfers
+//!   leadership, because its clients wait for that disk.
 //! * **Recovery of a lost vote.** Entries can be fetched from other replicas, but no other replica knows a
 //!   replica's vote. A replica that knows it has lost its term or vote has to be replaced under another id.
 //! * **Refusing a change that the present quorum would not survive**, such as adding a voter while others are
@@ -202,13 +206,16 @@
 //!   working leader: every change of leader costs clients something.
 //! * **Witnesses**, which vote without a log: for two sites with a small third one.
 
+mod census;
 mod change;
 mod config;
 mod conflict;
 mod election;
 mod election_timeout;
 mod epoch;
+mod fetch;
 mod follower;
+mod forgotten;
 mod former;
 mod inflight;
 mod leader;
@@ -217,6 +224,7 @@ mod lease;
 mod log;
 mod membership;
 mod message;
+mod notice;
 mod persist;
 mod progress;
 mod quorum;
@@ -228,6 +236,7 @@ mod role;
 mod roll_call;
 mod sending;
 mod shared;
+mod stall;
 mod standby;
 mod status;
 mod step;
@@ -242,9 +251,13 @@ pub use config::{
 };
 pub use conflict::LogConflict;
 #[doc(hidden)]
+pub use conflict::LossFinding;
+#[doc(hidden)]
 pub use leap::{LEAP_MAX, is_same_history};
 pub use membership::{Aim, MEMBERS_MAX, Membership, NewMembership};
 pub use message::{Body, Entry, Message, Payload};
+#[doc(hidden)]
+pub use notice::{Loss, Notice, NoticeBody, ReplicaReport};
 #[doc(hidden)]
 pub use ready::RecalledLog;
 pub use ready::{Base, Capacity, HardState, Persist, Ready, Restored};

@@ -153,6 +153,15 @@ impl PersistedLog {
         (self.written < last && !has_records).then_some(self.idle_ticks)
     }
 
+    /// Returns the ticks for which the disk has completed no batch, although the entries up to `last` wait for it.
+    pub fn lag_ticks(&self, last: Index) -> u32 {
+        match &self.open {
+            Some(batch) => batch.ticks,
+            None if self.written < last => self.idle_ticks,
+            None => 0,
+        }
+    }
+
     /// Counts a tick.
     pub fn tick(&mut self) {
         self.idle_ticks = self.idle_ticks.saturating_add(1);

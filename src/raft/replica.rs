@@ -8,8 +8,9 @@ use super::follower::Follower;
 use super::role::{Role, Transition};
 use super::shared::SharedState;
 use super::{
-    Base, Body, Capacity, Entry, Membership, MembershipChange, MembershipError, Message, NotLeader,
-    Payload, ProposeError, RaftConfig, Ready, RecalledLog, ReplicaStatus, Restored, TransferError,
+    Base, Body, Capacity, Entry, Loss, Membership, MembershipChange, MembershipError, Message,
+    NotLeader, Payload, ProposeError, RaftConfig, Ready, RecalledLog, ReplicaStatus, Restored,
+    TransferError,
 };
 use crate::rng::Rng;
 use crate::types::{Index, LogPosition, NodeId, Term};
@@ -40,7 +41,9 @@ impl Raft {
         now_us: u64,
     ) -> Raft {
         let mut shared = SharedState::new(config, restored, rng, now_us);
-        shared.lost_end = recalled.lost_end;
+        if let (Loss::Unknown, Some(end)) = (shared.loss, recalled.lost_end) {
+            shared.loss = Loss::UpTo(end);
+        }
         shared.is_reopened = recalled.is_reopened;
         if let Some(at) = recalled.commit.filter(|at| shared.log.has(*at)) {
             shared.commit_to(at.index);
@@ -56,24 +59,14 @@ impl Raft {
         self.shared.config.inflight_bytes_max = inflight_bytes_max;
     }
 
-    /// Has a replica that was just created ask the other voters for their terms and logs, because its durable state may be an
-    /// earlier copy. It takes part in nothing until all have answered, or `patience` ticks have passed.
-    #[doc(hidden)]
-    pub fn call_roll(&mut self, patience: u64) {
-        self.shared.begin_roll_call(patience);
-    }
-
-    /// Has the only voter of a group that has never had a leader wait for so many ticks after the start of its roll call.
-    #[doc(hidden)]
-    pub fn delay_first_election(&mut self, ticks: u64) {
-        self.shared.delay_first_election(ticks);
-    }
-
     /// Advances the timers by one tick. `now_us` is this replica's clock after it.
     pub fn tick(&mut self, now_us: u64) {
         self.shared.update_clock(now_us);
         self.shared.disk.tick();
+        self.shared.stalls.tick(self.shared.config.election_ticks);
+        self.shared.contradiction_ticks = self.shared.contradiction_ticks.map(|ticks| ticks + 1);
         self.shared.tick_roll_call();
+        self.tick_notices();
         if self.has_leader() {
             self.shared.election_timeout.tick();
         }

@@ -97,6 +97,10 @@ impl Raft {
                     self.shared.is_hard_state_durable(),
                     "a leader's own vote is durable"
                 );
+                if self.shared.recovering.is_some() {
+                    // A leader's log is complete by definition.
+                    self.shared.end_recovery();
+                }
                 let leader = Leader::new(&mut self.shared);
                 self.become_role(Role::Leader(leader));
             }

@@ -6,7 +6,8 @@
 //!
 //! * It votes only in terms above the highest one reported, because it may have voted in the others.
 //! * It supports no candidate, itself included, with an older log than a reported one, as long as the holder of that
-//!   log keeps answering. The holder campaigns, since it has refused a pre-vote (`election.rs`).
+//!   log keeps answering. The holder campaigns, since it has refused a pre-vote (`election.rs`). If it does not manage to
+//!   lead, its entries are copied (`fetch.rs`). A report has only durable entries, since a full disk may never store the others.
 //!
 //! The question is a pre-vote request, whose answer shows the term. A voter that grants it has no more recent log. One that
 //! refuses also sends a *report*: a pre-vote request for the term of its own last entry, in which no election can follow. It has
@@ -15,11 +16,14 @@
 //!
 //! Committed entries are still lost if no replica that has them answers in time. So a replica that has missed an answer, or
 //! passes a reported log over, leaps to a random term first (`leap.rs`).
+//!
+//! A sole voter asks its learners. It may also have forgotten voters, whom it cannot ask. So it waits its whole patience for them
+//! to call (`forgotten.rs`), and leaps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::shared::SharedState;
-use super::{Body, Message};
+use super::{Body, Message, Raft};
 use crate::types::{LogPosition, NodeId, Term};
 
 /// The report of a voter that has nothing to report: no message can carry term 0, and the first entry holds no write.
@@ -75,15 +79,38 @@ impl LogReport {
 }
 
 impl RollCall {
+    /// Returns whether the replica has had a roll call. Only then it answers those of others, and sends notices.
+    pub fn is_enabled(&self) -> bool {
+        self.patience > 0
+    }
+
+    /// Returns the number of ticks for which an answer is awaited.
+    pub fn patience(&self) -> u64 {
+        self.patience
+    }
+
     /// Returns whether the replica waits for answers.
     pub fn is_waiting(&self) -> bool {
         self.unanswered.is_some()
     }
 
-    /// Returns whether a voter that still answers has reported a log that is more recent than one ending at `last`.
+    /// Returns the replica with the most recent reported log, among those that still answer and are ahead of `last`.
+    pub fn holder(&self, last: LogPosition) -> Option<NodeId> {
+        let reports = self.reports.iter();
+        let ahead = reports.filter(|(_, it)| it.is_ahead_of(last) && self.ticks < it.expiry);
+        ahead.max_by_key(|(_, it)| it.last).map(|(id, _)| *id)
+    }
+
+    /// Returns whether a replica that still answers has reported a log that is more recent than one ending at `last`.
     pub fn outdates(&self, last: LogPosition) -> bool {
-        let mut reports = self.reports.values();
-        reports.any(|report| report.is_ahead_of(last) && self.ticks < report.expiry)
+        self.holder(last).is_some()
+    }
+
+    /// Stops deferring to a holder. Returns `false` if the replica did not.
+    pub fn pass_over(&mut self, holder: NodeId) -> bool {
+        let has_deferred = self.reports.remove(&holder).is_some();
+        self.is_incomplete |= has_deferred;
+        has_deferred
     }
 
     /// Returns whether the replica may support a candidate for `term` whose log ends at `last`.
@@ -107,7 +134,7 @@ impl RollCall {
         let from = message.from;
         let expiry = self.ticks + self.patience;
         match message.body {
-            Body::PreVote { last } if self.patience > 0 && message.term == last.term => {
+            Body::PreVote { last } if self.is_enabled() && message.term == last.term => {
                 self.record_log(from, LogReport { last, expiry });
                 self.record_answer(from, |awaited| awaited.has_log = true);
                 false
@@ -150,32 +177,40 @@ impl RollCall {
     }
 }
 
-impl SharedState {
-    /// Begins a roll call that waits for at most `patience` ticks.
-    pub fn begin_roll_call(&mut self, patience: u64) {
-        let others = self
-            .membership()
-            .electors()
-            .filter(|voter| *voter != self.id());
-        let others = BTreeMap::from_iter(others.map(|voter| (voter, PartialAnswer::default())));
-        self.roll_call = RollCall {
+#[doc(hidden)]
+impl Raft {
+    /// Has a replica that was just created ask the other voters for their terms and logs, because its durable state may be an
+    /// earlier copy. It takes part in nothing until all have answered, or `patience` ticks have passed.
+    pub fn call_roll(&mut self, patience: u64) {
+        let shared = &mut self.shared;
+        let mut asked = match shared.is_only_voter() {
+            true => shared.membership().members(),
+            false => shared.membership().electors().collect(),
+        };
+        asked.remove(&shared.id());
+        let others = BTreeMap::from_iter(asked.into_iter().map(|id| (id, Default::default())));
+        shared.roll_call = RollCall {
             patience,
             unanswered: Some(others).filter(|others| !others.is_empty()),
             ..RollCall::default()
         };
-        self.ask_voters();
+        shared.ask_voters();
     }
 
-    /// Has the only voter of a group in term 0 wait for so many ticks.
-    pub fn delay_first_election(&mut self, ticks: u64) {
-        if self.term == 0 && self.membership().electors().eq([self.id()]) {
-            self.roll_call.unanswered = Some(BTreeMap::new());
-            self.roll_call.ticks_min = ticks;
+    /// Has a sole voter wait for the whole patience of its roll call, so that the voters of a larger group can call it.
+    pub fn await_forgotten_voters(&mut self) {
+        if self.shared.is_only_voter() {
+            let call = &mut self.shared.roll_call;
+            call.unanswered.get_or_insert_default();
+            call.ticks_min = call.patience;
         }
     }
+}
 
+impl SharedState {
     /// Advances the roll call by one tick. The wait ends here and not with the last answer, whose term is then known.
     pub fn tick_roll_call(&mut self) {
+        let is_alone = self.is_only_voter();
         let call = &mut self.roll_call;
         let last = self.log.last();
         call.ticks += 1;
@@ -186,7 +221,8 @@ impl SharedState {
         if let Some(silent) = call.unanswered.take_if(has_ended) {
             call.term = self.term;
             // At its first start, a replica of a new cluster has nothing to forget.
-            call.is_incomplete = !silent.is_empty() && (self.term > 0 || self.is_reopened);
+            let has_past = self.term > 0 || self.is_reopened;
+            call.is_incomplete = has_past && (is_alone || !silent.is_empty());
         }
         if call
             .ticks
@@ -210,11 +246,12 @@ impl SharedState {
         }
     }
 
-    /// Reports this log to a replica that is refused a pre-vote, if this replica could lead.
+    /// Reports this log to a replica that is refused a pre-vote, if this replica could lead, or the other is the only voter.
     pub fn report_log(&mut self, to: NodeId) {
-        let own = Some(self.log.last()).filter(|_| self.is_eligible());
+        let is_needed = self.is_eligible() || self.membership().electors().eq([to]);
+        let own = Some(self.durable_end()).filter(|_| is_needed);
         let last = own.unwrap_or_default().max(NO_LOG);
-        if self.roll_call.patience > 0 {
+        if self.roll_call.is_enabled() {
             self.send_in(last.term, to, Body::PreVote { last });
         }
     }

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use super::census::Census;
 use super::election_timeout::{ElectionTimeout, TICK_PARTS};
 use super::log::RaftLog;
 use super::persist::PersistedLog;
 use super::role::Transition;
 use super::roll_call::RollCall;
+use super::stall::Stalls;
 use super::{
-    Base, Body, Entry, HardState, LogConflict, Membership, Message, PRIORITY_MAX, RaftConfig,
-    Ready, Restored,
+    Base, Body, Entry, HardState, LogConflict, Loss, LossFinding, Membership, Message, Notice,
+    PRIORITY_MAX, RaftConfig, Ready, Restored,
 };
 use crate::rng::Rng;
 use crate::types::{Index, LogPosition, NodeId, Term};
@@ -35,12 +37,22 @@ pub(super) struct SharedState {
     pub recovering: Option<u64>,
     /// True if an earlier process has begun the log.
     pub is_reopened: bool,
-    /// The last position that the log had before it lost entries, if that is known.
-    pub lost_end: Option<LogPosition>,
+    /// The extent of that loss.
+    pub loss: Loss,
+    /// The reports of the other voters, while this replica has lost entries and has no leader.
+    pub census: Census,
     /// What the other voters have answered since the start.
     pub roll_call: RollCall,
     /// A committed entry that another replica contradicts.
     pub conflict: Option<LogConflict>,
+    /// The ticks since this replica first contradicted a leader; `None` if it has followed one since.
+    pub contradiction_ticks: Option<u64>,
+    /// The evidence of lost writes that the node has not taken yet.
+    pub finding: Option<LossFinding>,
+    /// The occasions on which this replica has led without progress.
+    pub stalls: Stalls,
+    /// The ticks since this replica last had a leader.
+    pub leaderless_ticks: u64,
     /// The ticks since the role began, a message from the leader arrived, or a vote was granted.
     pub elapsed: u32,
     /// This replica's clock in microseconds, as last reported.
@@ -67,6 +79,8 @@ pub(super) struct SharedState {
     pub keeps_voters: bool,
     /// The output for the next `ready`.
     pub out: Ready,
+    /// The notices to send.
+    pub notices: Vec<Notice>,
 }
 
 impl SharedState {
@@ -94,10 +108,19 @@ impl SharedState {
             applying: applied,
             applied,
             recovering: damaged.then(|| rng.next_u64()),
-            lost_end: None,
+            loss: if damaged {
+                Loss::Unknown
+            } else {
+                Loss::Nothing
+            },
+            census: Census::default(),
             roll_call: RollCall::default(),
             is_reopened: false,
             conflict: None,
+            contradiction_ticks: None,
+            finding: None,
+            stalls: Stalls::default(),
+            leaderless_ticks: 0,
             elapsed: 0,
             now_us,
             promised_until_us: 0,
@@ -111,6 +134,7 @@ impl SharedState {
             called_standby: None,
             keeps_voters: false,
             out: Ready::default(),
+            notices: Vec::new(),
             config,
             rng,
             log,
@@ -169,8 +193,9 @@ impl SharedState {
     pub fn is_eligible(&self) -> bool {
         let mut memberships = self.log.memberships_since(self.commit);
         let needed = memberships.any(|membership| membership.is_voter(self.id()));
-        let is_outdated = self.roll_call.outdates(self.log.last());
-        needed && self.recovering.is_none() && !self.is_outvoted() && !is_outdated
+        let last = self.log.last();
+        let is_fit = !self.is_outvoted() && !self.stalls.is_pausing();
+        needed && is_fit && self.covers_loss(last) && !self.roll_call.outdates(last)
     }
 
     /// Returns whether this replica is eligible, and its roll call has ended.
@@ -178,15 +203,18 @@ impl SharedState {
         self.is_eligible() && !self.roll_call.is_waiting()
     }
 
-    /// Returns whether a log that ends at `last` has every committed entry that this replica may have lost.
-    pub fn covers_loss(&self, last: LogPosition) -> bool {
-        self.recovering.is_none() || self.lost_end.is_some_and(|end| last >= end)
+    /// Returns the position of the last durable entry.
+    pub fn durable_end(&self) -> LogPosition {
+        let index = self.disk.durable();
+        let term = self.log.term_at(index);
+        term.map_or(self.log.base(), |term| LogPosition { term, index })
     }
 
     /// Ends a recovery: the log has everything that it ever acknowledged, so this replica may vote again.
     pub fn end_recovery(&mut self) {
         self.recovering = None;
-        self.lost_end = None;
+        self.loss = Loss::Nothing;
+        self.census = Census::default();
         self.disk.set_damaged(false);
     }
 
@@ -195,6 +223,7 @@ impl SharedState {
     pub fn begin_recovery(&mut self) {
         if self.recovering.is_none() {
             self.recovering = Some(self.rng.next_u64());
+            self.loss = Loss::Unknown;
             self.disk.set_damaged(true);
         }
     }

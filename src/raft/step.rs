@@ -26,7 +26,11 @@ impl Raft {
             self.shared.implausible_terms += 1;
             return;
         }
-        if !self.is_valid(&message) || !self.shared.roll_call.receive(&message) {
+        if !self.is_valid(&message) {
+            return;
+        }
+        self.inquire_of_stranger(&message);
+        if !self.shared.roll_call.receive(&message) {
             return;
         }
         let Message {
@@ -96,7 +100,11 @@ impl Raft {
                 self.reject_old_term(from, body);
                 false
             }
-            Ordering::Equal => !leads || self.accept_leader(from),
+            Ordering::Equal if !leads || self.accept_leader(from) => true,
+            Ordering::Equal => {
+                self.end_split_term(from);
+                false
+            }
             Ordering::Greater => {
                 let leader = leads.then_some(from);
                 self.transition(Transition::Follow { term, leader });
@@ -105,8 +113,8 @@ impl Raft {
         }
     }
 
-    /// Records a message from the leader of the present term. Returns `false` if the sender cannot be the
-    /// leader.
+    /// Records a message from the leader of the present term. Returns `false` if the term has another
+    /// one.
     fn accept_leader(&mut self, leader: NodeId) -> bool {
         match &mut self.role {
             Role::Leader(_) => return false,
@@ -148,7 +156,7 @@ impl Raft {
 
 /// Returns whether `entries` follow `prev` without a gap, their terms never decrease nor exceed `term`, and
 /// their memberships are valid.
-fn are_sound(prev: LogPosition, entries: &[Entry], term: Term) -> bool {
+pub(super) fn are_sound(prev: LogPosition, entries: &[Entry], term: Term) -> bool {
     let mut before = prev;
     for Entry { at, payload } in entries {
         let unsound = |new: &Membership| new.is_empty() || new.check().is_err();

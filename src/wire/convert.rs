@@ -23,6 +23,7 @@ use crate::{
 };
 
 mod forward;
+pub(crate) mod notice;
 mod raft;
 mod snapshot;
 #[cfg(test)]

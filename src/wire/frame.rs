@@ -1,18 +1,23 @@
-//! A received frame of any kind. Its first byte tells which: no envelope begins with 0, 1 or 2, since protobuf has no such field.
+//! A received frame of any kind. Its first byte tells which: no envelope begins with a byte below 8, since protobuf has no such field.
 
 use bytes::Bytes;
 
 use super::{
-    ConvertError, Envelope, PeerBody, RelayedFrame, SlotClaim, StateReport, call::CallAddress,
-    decode, decode_call, decode_claim, is_call, is_claim, report::decode_report,
+    ConvertError, Envelope, PeerBody, RelayedFrame, SlotClaim, StateReport,
+    call::CallAddress,
+    convert::notice::{decode_notice, is_notice},
+    decode, decode_call, decode_claim, is_call, is_claim,
+    report::decode_report,
 };
-use crate::{machine::ShardCall, types::ShardId};
+use crate::{machine::ShardCall, raft::Notice, types::ShardId};
 
 /// The content of a frame.
 #[derive(Debug)]
 pub enum PeerFrame {
     /// A message for the replica of a shard. A state hash may come with a report.
     Replica(ShardId, PeerBody, Option<StateReport>),
+    /// A notice for the replica of a shard.
+    Notice(ShardId, Notice),
     /// A query about a shard, or its answer.
     Call(ShardCall),
     /// A claim on slots.
@@ -33,6 +38,9 @@ impl PeerFrame {
         } else if is_claim(&frame) {
             let (address, claim) = decode_claim(frame)?;
             (address, PeerFrame::Claim(claim))
+        } else if is_notice(&frame) {
+            let (address, shard, notice) = decode_notice(frame)?;
+            (address, PeerFrame::Notice(shard, notice))
         } else {
             let Envelope {
                 cluster,

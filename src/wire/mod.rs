@@ -27,6 +27,8 @@ use sisyphus_raft as raft;
 pub use call::{decode_call, encode_call, is_call};
 #[doc(hidden)]
 pub use claim::{SlotClaim, decode_claim, encode_claim, is_claim};
+#[doc(hidden)]
+pub use convert::notice::encode_notice;
 pub use convert::{ConvertError, FRAME_BYTES_MAX, decode, encode};
 pub use envelope::{Envelope, PeerBody, StateHash};
 pub use forward::{Forward, ForwardReply, LeaderRequest, LeaderResult, LeaseRequest, LeaseTime};

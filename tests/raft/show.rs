@@ -4,18 +4,53 @@ use std::collections::BTreeSet;
 
 use sisyphus_base::types::{Index, NodeId};
 use sisyphus_raft::{
-    Aim, Body, Entry, Membership, Message, Payload, PeerStatus, Raft, ReplicaStatus, RoleName,
+    Aim, Body, Entry, LossFinding, Membership, NoticeBody, Payload, PeerStatus, Raft,
+    ReplicaStatus, RoleName,
 };
 
-/// Formats a message: sender, receiver, term and content.
-pub fn message(message: &Message) -> String {
-    let Message {
-        from,
-        to,
-        term,
-        body,
-    } = message;
-    format!("{from} → {to} term {term}: {}", describe(body))
+use crate::cluster::Packet;
+
+/// Formats a packet: sender, receiver, term and content.
+pub fn packet(packet: &Packet) -> String {
+    let (term, content) = match packet {
+        Packet::Message(message) => (message.term, describe(&message.body)),
+        Packet::Notice(notice) => (notice.term, describe_notice(&notice.body)),
+    };
+    let (from, to) = packet.ends();
+    format!("{from} → {to} term {term}: {content}")
+}
+
+fn describe_notice(body: &NoticeBody) -> String {
+    match body {
+        NoticeBody::Inquiry { .. } => "inquiry".into(),
+        NoticeBody::Report { report, .. } => format!(
+            "report, log ends at {}, {} is committed with {}, loss {:?}",
+            report.end,
+            report.committed.at,
+            members(&report.committed.membership),
+            report.loss
+        ),
+        NoticeBody::Fetch { after } => format!("fetch after {after}"),
+        NoticeBody::Entries { prev, entries, .. } => {
+            let entries: Vec<String> = entries.iter().map(entry).collect();
+            format!("entries after {prev} [{}]", entries.join(" "))
+        }
+        NoticeBody::Busy => "busy".into(),
+    }
+}
+
+/// Formats the loss that a replica reports.
+pub fn finding((id, finding): &(NodeId, LossFinding)) -> String {
+    let what = match finding {
+        LossFinding::PassedOver { latest, holder } => {
+            format!("its log is passed over for {latest} of {holder}")
+        }
+        LossFinding::Unfetchable { holder } => format!("it cannot copy the log of {holder}"),
+        LossFinding::SecondLeader { term, leader } => {
+            format!("{leader} is the second leader of term {term}")
+        }
+    };
+    format!("{id} raises the alarm: {what}")
 }
 
 fn describe(body: &Body) -> String {
@@ -93,12 +128,17 @@ pub fn replica(id: NodeId, raft: Option<&Raft>, founders: &Membership) -> String
         true => ", recovering",
         false => "",
     };
+    let conflict = match status.conflict {
+        Some(conflict) if conflict.is_outvoted => ", outvoted",
+        Some(_) => ", in conflict",
+        None => "",
+    };
     let members = match raft.membership() {
         same if same == founders => String::new(),
         others => format!(", {}", members(others)),
     };
     format!(
-        "{id} {}, term {term}, log {log} durable {durable} commit {commit} applied {applied}{recovering}{members}{peers}",
+        "{id} {}, term {term}, log {log} durable {durable} commit {commit} applied {applied}{recovering}{conflict}{members}{peers}",
         role(raft, &status)
     )
 }

@@ -60,6 +60,15 @@ pub(crate) async fn read(disk: &Arc<dyn Disk>) -> Result<Remnants, LogStoreError
     Ok(remnants)
 }
 
+/// Links the kept logs to directories of the same names in `keeper`, where they outlast the repair.
+pub(crate) async fn keep_in(disk: &Arc<dyn Disk>, keeper: &str) -> DiskResult<()> {
+    let logs = kept_logs(disk).await?;
+    for KeptLog { dir, segments } in logs.iter().filter(|log| !log.segments.is_empty()) {
+        link_all(disk, dir, segments, &dir.replacen(OLD_FILES, keeper, 1)).await?;
+    }
+    Ok(())
+}
+
 /// Removes all kept logs. To be called when leaders have restored the logs of all replicas.
 pub(crate) async fn remove(disk: &Arc<dyn Disk>) -> DiskResult<()> {
     for KeptLog { dir, segments } in kept_logs(disk).await? {

@@ -1,12 +1,13 @@
 //! Reports of log entries that a disk has lost, and of peers with implausible messages.
 //!
 //! Raft repairs a log that lacks entries, as long as a majority has them. If a majority has committed other entries
-//! instead, this replica's state is wrong. It is then rebuilt from the others, with its log.
+//! instead, this replica's state is wrong. It is then rebuilt from the others, with its log. If acknowledged entries may be in no
+//! log any more, the node keeps the evidence and raises the alarm, and the shard continues.
 
-use super::marks::{Repair, RepairCause};
+use super::marks::{EVIDENCE, Repair, RepairCause};
 use crate::{
     node::replica::{applier::ApplierJob, group::RaftGroup},
-    raft::{LogConflict, Message},
+    raft::{LogConflict, LossFinding, Message},
     types::NodeId,
 };
 
@@ -17,11 +18,14 @@ pub(crate) struct ReportedLosses {
     /// True if the replica has begun without entries, as one of a data shard that returns to its node.
     has_returned: bool,
     conflict: Option<LogConflict>,
+    /// The finding that the applier had no room for.
+    unrecorded: Option<LossFinding>,
 }
 
 impl ReportedLosses {
     /// Reports a change of the losses that Raft knows of, and has a replica that contradicts a majority repaired.
-    pub(crate) fn report(&mut self, group: &RaftGroup) {
+    pub(crate) fn report(&mut self, group: &mut RaftGroup) {
+        self.record_finding(group);
         let brief = group.raft.brief();
         let losses = ReportedLosses {
             recovering: brief.recovering,
@@ -31,6 +35,7 @@ impl ReportedLosses {
                     false => group.can_move() && brief.last.index == 0,
                 },
             conflict: brief.conflict,
+            unrecorded: self.unrecorded,
         };
         let reported = *self;
         if losses == reported {
@@ -43,9 +48,8 @@ impl ReportedLosses {
             );
         } else if losses.recovering && !reported.recovering {
             tracing::error!(
-                "{shard}: the disk has lost log entries after {}; this node does not campaign until the leader has \
-                 restored them. If too few intact voters are left to elect one, restore a backup, or see \
-                 `sisyphus force-new-cluster --skip-damaged-entries` (docs/recovery.md)",
+                "{shard}: the disk has lost log entries after {}; a leader will restore them. If too few intact voters are \
+                 left to elect one, start all of them: the most recent log then leads (docs/recovery.md)",
                 brief.last
             );
         } else if reported.recovering && !losses.recovering && !reported.has_returned {
@@ -62,6 +66,29 @@ impl ReportedLosses {
             }
         }
         *self = losses;
+    }
+
+    /// Has the applier keep the evidence of lost writes, if Raft has found some.
+    fn record_finding(&mut self, group: &mut RaftGroup) {
+        let Some(finding) = group.raft.take_finding().or(self.unrecorded.take()) else {
+            return;
+        };
+        let reason = format!(
+            "{}: {}; acknowledged writes may be lost",
+            group.outbox.shard,
+            describe_finding(finding)
+        );
+        if group.applier.offer(ApplierJob::RecordLoss(reason.clone())) {
+            tracing::error!("{reason}; see the directory {EVIDENCE} and docs/recovery.md");
+        } else {
+            self.unrecorded = Some(finding);
+        }
+    }
+
+    /// Has the alarm raised, and lets Raft continue, because the evidence of a loss is kept.
+    pub(crate) fn recorded(group: &mut RaftGroup) {
+        group.raft.loss_recorded();
+        group.findings.loss.notify_one();
     }
 }
 
@@ -93,6 +120,21 @@ fn describe(conflict: &LogConflict) -> String {
         false => format!(
             "this node and {peer} have different logs at the committed entry {at}: a disk has lost synced data"
         ),
+    }
+}
+
+/// Describes the evidence of a loss.
+fn describe_finding(finding: LossFinding) -> String {
+    match finding {
+        LossFinding::PassedOver { latest, holder } => format!(
+            "the disks of a majority have lost log entries, so the log of {holder} continues after entry {latest}"
+        ),
+        LossFinding::Unfetchable { holder } => {
+            format!("{holder} has later entries, which do not continue the log of this node")
+        }
+        LossFinding::SecondLeader { term, leader } => {
+            format!("{leader} is the second leader of term {term}, so a disk has lost a vote")
+        }
     }
 }
 

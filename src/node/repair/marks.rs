@@ -7,13 +7,14 @@
 //! | `damaged/shard-N/` | with the old state, until the new one is verified |
 //! | `damaged/UNVERIFIED-N`, `damaged/DISPUTED-N` | while the replica is so |
 //! | `damaged/repair-N-TIME` | for each repair of the last day |
-//! | `damaged/UNREPORTED` | until the cluster has an alarm for a wrong state |
-//! | `evidence/` | with the log and the first wrong state of each shard, until an operator removes it |
+//! | `damaged/UNREPORTED` | until the cluster has an alarm for a wrong state, or for lost writes |
+//! | `evidence/` | with the log and the first wrong state of each shard, and damaged logs that were passed over, until an operator removes it |
 //!
 //! Release 0.3 marked a wrong state with the file `FENCED`. It counts as a conflict in all shards.
 
 use std::sync::Arc;
 
+use super::damaged_log;
 use crate::{
     env::{Disk, DiskResult},
     node::{
@@ -105,6 +106,14 @@ impl RepairMarks {
             create_mark(&self.disk, &record, "").await?;
         }
         Ok(())
+    }
+
+    /// Marks the node for the alarm because acknowledged writes may be lost, and keeps its damaged logs for good.
+    pub async fn record_loss(&self, reason: &str) -> DiskResult<()> {
+        create_mark(&self.disk, UNREPORTED, "").await?;
+        let note = format!("{EVIDENCE}/LOSS-{}", self.shard.0);
+        create_mark(&self.disk, &note, reason).await?;
+        damaged_log::keep_in(&self.disk, EVIDENCE).await
     }
 
     /// Returns the repair that is not complete; the most thorough one, if there are several.
@@ -258,7 +267,7 @@ pub(crate) async fn check_survivor(disk: &Arc<dyn Disk>) -> Result<(), StartErro
     reason.map_or(Ok(()), |reason| Err(StartError::WrongSurvivor(reason)))
 }
 
-/// Returns true if a state was wrong, and no alarm was raised for it.
+/// Returns true if a state was wrong or writes may be lost, and no alarm was raised for it.
 pub(crate) async fn is_unreported(disk: &Arc<dyn Disk>) -> DiskResult<bool> {
     has_mark(disk, UNREPORTED).await
 }

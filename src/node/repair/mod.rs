@@ -6,6 +6,7 @@
 //! | the entries or their outcomes differ from a majority's | a rolling hash | `consistency_check` |
 //! | the stored keys differ from a majority's | a digest of the whole state | `verification` |
 //! | a majority has committed other entries | Raft | `log_loss` |
+//! | acknowledged writes may be in no log any more | Raft | `log_loss` |
 //! | the log is damaged or has lost its end | the start | `log_store/salvage`, `damaged_log` |
 //!
 //! The first four have one repair, which concerns one shard (`marks`). The node marks the replica and starts again. The state is

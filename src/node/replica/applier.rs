@@ -68,6 +68,8 @@ pub(crate) enum ApplierJob {
     ReclaimSpace(bool),
     /// Has the replica repaired at the next start, and ends the node's service.
     Repair(Repair),
+    /// Keeps the evidence of lost writes, with this description, and marks the node for the alarm.
+    RecordLoss(String),
     /// Records that the state after this entry has agreed with the others.
     MarkVerified(Index),
     /// Records whether the state is disputed.
@@ -141,6 +143,7 @@ impl Applier {
                     reclaimed.map(|()| None)
                 }
                 ApplierJob::Repair(repair) => return self.restart_for(repair).await,
+                ApplierJob::RecordLoss(reason) => Ok(Some(self.record_loss(&reason).await)),
                 // A later snapshot needs its own verification.
                 ApplierJob::MarkVerified(index) if index < self.installed => Ok(None),
                 // The digest after a split omits the keys. Their copies still have to inherit the mark, so the next start removes it.
@@ -168,7 +171,7 @@ impl Applier {
                     let is_blocked = true;
                     let damaged = StageCompletion::StateDamaged { reason, is_blocked };
                     let _ = done.send(damaged).await;
-                    return self.await_replacement().await;
+                    return self.await_replacement(&done).await;
                 }
                 Err(error) => {
                     self.failure
@@ -271,11 +274,21 @@ impl Applier {
         }
     }
 
-    /// Discards all jobs until the state machine is replaced.
-    async fn await_replacement(mut self) {
+    /// Records a loss. The replica continues even if the disk refuses, since others wait for it.
+    async fn record_loss(&self, reason: &str) -> StageCompletion {
+        self.warn_of(self.marks.record_loss(reason).await);
+        StageCompletion::LossRecorded
+    }
+
+    /// Discards all jobs for the state machine until it is replaced.
+    async fn await_replacement(mut self, done: &Sender<StageCompletion>) {
         while let Some(job) = self.jobs.recv().await {
-            if let ApplierJob::Repair(repair) = job {
-                return self.restart_for(repair).await;
+            match job {
+                ApplierJob::Repair(repair) => return self.restart_for(repair).await,
+                ApplierJob::RecordLoss(reason) => {
+                    let _ = done.send(self.record_loss(&reason).await).await;
+                }
+                _ => {}
             }
         }
     }

@@ -125,6 +125,16 @@ impl RaftGroup {
         }
     }
 
+    /// Sends messages of Raft, and its notices.
+    pub fn send(&mut self, messages: Vec<Message>) {
+        for message in messages {
+            self.outbox.send_raft(message);
+        }
+        for notice in self.raft.take_notices() {
+            self.outbox.send_notice(&notice);
+        }
+    }
+
     /// Returns the other members.
     pub fn others(&self) -> impl Iterator<Item = NodeId> {
         let members = self.raft.membership().members().into_iter();

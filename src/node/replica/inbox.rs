@@ -11,6 +11,7 @@ use crate::{
         rare,
         task::{Receiver, Sender, channel},
     },
+    raft::Notice,
     rpc::{PeerBody, StateReport},
     types::NodeId,
 };
@@ -34,11 +35,16 @@ struct CountedBytes {
 
 /// The message of a peer.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct InboxMessage {
-    pub from: NodeId,
-    pub body: PeerBody,
-    /// The report that goes with a state hash.
-    pub report: Option<StateReport>,
+pub(crate) enum InboxMessage {
+    /// The content of an envelope.
+    Body {
+        from: NodeId,
+        body: PeerBody,
+        /// The report that goes with a state hash.
+        report: Option<StateReport>,
+    },
+    /// A notice for Raft.
+    Notice(Notice),
 }
 
 type QueuedMessage = (InboxMessage, CountedBytes);
@@ -108,7 +114,7 @@ mod tests {
     use crate::rpc::StateHash;
 
     fn message() -> InboxMessage {
-        InboxMessage {
+        InboxMessage::Body {
             from: NodeId(2),
             body: PeerBody::StateHash(StateHash { index: 1, hash: 1 }),
             report: None,

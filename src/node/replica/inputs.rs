@@ -76,6 +76,8 @@ impl LocalRequest {
 /// The completion of work that another stage did for the replica.
 #[derive(Debug)]
 pub(crate) enum StageCompletion {
+    /// The evidence of lost writes is kept.
+    LossRecorded,
     /// A batch of the log is durable.
     Persisted {
         /// Raft's number of the batch.

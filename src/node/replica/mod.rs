@@ -262,6 +262,7 @@ impl Replica {
                 self.reads.applied(index);
                 self.dispatch().installed(index);
             }
+            StageCompletion::LossRecorded => ReportedLosses::recorded(group),
             StageCompletion::SnapshotSent { peer, id, ok } => {
                 self.transfers.ended(group, peer, id, ok);
             }
@@ -273,8 +274,12 @@ impl Replica {
         log_truncation::truncate(group, &self.log, transfers, &self.budget, durable);
     }
 
-    fn receive(&mut self, InboxMessage { from, body, report }: InboxMessage) {
+    fn receive(&mut self, message: InboxMessage) {
         let group = &mut self.group;
+        let (from, body, report) = match message {
+            InboxMessage::Body { from, body, report } => (from, body, report),
+            InboxMessage::Notice(notice) => return group.raft.notice(notice),
+        };
         match body {
             PeerBody::Raft(message) => self.step(message),
             PeerBody::Forward(forward) => self.dispatch().forwarded(from, forward),
@@ -389,9 +394,7 @@ impl Replica {
     }
 
     fn carry_out(&mut self, ready: Ready) {
-        for message in ready.send {
-            self.group.outbox.send_raft(message);
-        }
+        self.group.send(ready.send);
         if let Some(persist) = ready.persist {
             self.disk.write_began(self.group.now_us());
             self.log.persist(&self.group, persist);
@@ -417,12 +420,12 @@ impl Replica {
 
     /// Publishes the status, and processes queued requests after a change of leader.
     fn publish(&mut self) {
+        self.losses.report(&mut self.group);
         let group = &self.group;
         let is_stalled = self.refuses_entries() || self.disk.has_stalled();
         let pending = self.proposer.pending.len() + self.forwards.waiting();
         self.progress.publish(group, is_stalled, pending);
         (self.progress.board).set_log_offset(self.proposer.log_clock().offset_us());
-        self.losses.report(group);
         self.step_down.notify(group);
         // During a transfer of leadership no node accepts commands. They wait for the next leader.
         let (raft, term) = (&group.raft, group.raft.term());

@@ -207,9 +207,11 @@ fn assemble(
     // A holder of a more recent log is asked at every heartbeat, and must not expire in between.
     let patience = ROLL_CALL_MS.div_ceil(config.limits.tick_ms);
     raft.call_roll(patience.max(config.limits.election_ticks.into()));
-    // The first node of a grown cluster may have lost its disk. Its peers call it within that time, if it has an address.
-    if shard == SYSTEM && config.founders.iter().all(|founder| founder.peer.is_some()) {
-        raft.delay_first_election(patience);
+    // The first node of a grown cluster may have lost its disk, or be on an earlier copy of it. Its peers call it within that
+    // time, if it has an address.
+    let has_address = config.founders.iter().all(|founder| founder.peer.is_some());
+    if has_address && (shard == SYSTEM || recalled.is_reopened) {
+        raft.await_forgotten_voters();
     }
     *applier.applied.lock() = recalled.commit.unwrap_or_default();
     let group = RaftGroup {

@@ -13,10 +13,10 @@ use crate::{
             waiter::Waiter,
         },
     },
-    raft::Message,
+    raft::{Message, Notice},
     rpc::{
         Envelope, ForwardReply, LeaderResult, PeerBody, StateHash, StateReport, encode,
-        encode_report,
+        encode_notice, encode_report,
     },
     types::{LogPosition, NodeId, ShardId},
 };
@@ -51,6 +51,12 @@ impl Outbox {
     pub(crate) fn send_raft(&self, message: Message) {
         self.observe(Event::Sent { message: &message });
         self.send(message.to, PeerBody::Raft(message));
+    }
+
+    /// Sends a notice of Raft.
+    pub(crate) fn send_notice(&self, notice: &Notice) {
+        let (lane, frame) = encode_notice(self.cluster, self.shard, notice);
+        self.transport.send(notice.to, lane, frame);
     }
 
     /// Sends a message.

@@ -20,6 +20,8 @@ pub(super) struct ProgressReports {
     seen_members: Membership,
     /// The last term with a known leader, and the number of such terms in this process.
     led: (Term, u64),
+    /// True while the replica is known to pause after leading without progress.
+    is_pausing: bool,
 }
 
 impl ProgressReports {
@@ -30,6 +32,7 @@ impl ProgressReports {
             seen: (0, 0),
             seen_members: Membership::default(),
             led: (0, 0),
+            is_pausing: false,
         }
     }
 
@@ -58,6 +61,14 @@ impl ProgressReports {
         if let Some(leader) = group.raft.leader().filter(|_| self.led.0 < term) {
             self.led = (term, self.led.1 + 1);
             tracing::info!("{}: {leader} leads in term {term}", group.outbox.shard);
+        }
+        let was_pausing = std::mem::replace(&mut self.is_pausing, group.raft.is_pausing());
+        if self.is_pausing && !was_pausing {
+            tracing::warn!(
+                "{}: stepping down, because the followers answer heartbeats and receive no entries: check the MTU and the \
+                 bandwidth of this node's link",
+                group.outbox.shard
+            );
         }
         let status = RaftStatus {
             is_stalled,

@@ -1,9 +1,9 @@
 //! Elections after a roll call that has missed an answer.
 
-use super::super::{RoleName, is_same_history};
+use super::super::{Body, LossFinding, Message, RoleName, is_same_history};
 use super::group::Group;
 use super::roll_call::{LONG, PATIENCE, rolled_back};
-use crate::types::NodeId;
+use crate::types::{LogPosition, NodeId};
 
 #[test]
 fn a_majority_that_may_have_forgotten_a_term_elects_in_a_distant_one() {
@@ -45,4 +45,31 @@ fn a_replica_that_has_followed_a_leader_does_not_leap() {
     group.tick(LONG);
     let term = group.status(2).term;
     assert!(term > 1 && is_same_history(1, term), "{term}");
+}
+
+#[test]
+fn a_second_leader_of_a_term_is_reported_and_ends_that_term() {
+    // The leader, and one of its followers.
+    for witness in [1, 2] {
+        let mut group = rolled_back();
+        group.tick(LONG);
+        let (term, leader) = (group.status(1).term, NodeId(3));
+        let body = Body::Heartbeat {
+            matched: LogPosition::default(),
+            commit: 0,
+            round: 1,
+        };
+        let message = Message {
+            from: leader,
+            to: NodeId(witness),
+            term,
+            body,
+        };
+        group.raft(witness).step(message, 0);
+        let finding = group.raft(witness).take_finding();
+        assert_eq!(finding, Some(LossFinding::SecondLeader { term, leader }));
+        group.tick(LONG);
+        let next = group.leader().expect("a leader");
+        assert!(!is_same_history(term, group.status(next).term));
+    }
 }

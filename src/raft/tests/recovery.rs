@@ -1,6 +1,6 @@
 //! Disks that have lost entries, with and without reporting it.
 
-use super::super::{Aim, Body, MembershipChange, Message, RoleName};
+use super::super::{Aim, Body, Loss, MembershipChange, Message, RoleName};
 use super::group::Group;
 use crate::types::NodeId;
 
@@ -187,7 +187,7 @@ fn a_damaged_replica_votes_only_for_a_log_that_reaches_its_former_end() {
         let end = group.status(2).last;
         group.restart(1, lacking, false);
         group.restart(2, 2, true);
-        group.raft(2).shared.lost_end = Some(end);
+        group.raft(2).shared.loss = Loss::UpTo(end);
         group.tick(60);
         assert_eq!(group.leader(), leader);
     }

@@ -7,7 +7,7 @@ use crate::{
     codec::{DecodeError, Decoder},
     raft::{Body, Entry, Membership, PRIORITY_MAX, Payload},
     rpc::proto::peer::{self, raft::Body as RaftBody},
-    types::{LogPosition, Term},
+    types::{Index, LogPosition, Term},
 };
 
 pub(super) fn body_out(body: &Body) -> RaftBody {
@@ -25,11 +25,7 @@ pub(super) fn body_out(body: &Body) -> RaftBody {
             prev,
             ref entries,
             commit,
-        } => RaftBody::Append(peer::Append {
-            prev: position_out(prev),
-            entries: entries.iter().map(entry_out).collect(),
-            commit,
-        }),
+        } => RaftBody::Append(append_out(prev, entries, commit)),
         Body::LogBehind { commit } => RaftBody::LogBehind(peer::LogBehind {
             commit: position_out(commit),
         }),
@@ -89,7 +85,15 @@ pub(super) fn body_in(term: Term, body: RaftBody) -> Result<Body> {
         RaftBody::VoteReply(reply) => Body::VoteReply {
             granted: reply.granted,
         },
-        RaftBody::Append(append) => append_in(term, append)?,
+        RaftBody::Append(append) => {
+            let commit = index_in(append.commit, "append.commit")?;
+            let (prev, entries) = entries_in(term, append)?;
+            Body::Append {
+                prev,
+                entries,
+                commit,
+            }
+        }
         RaftBody::LogBehind(reply) => Body::LogBehind {
             commit: position_in(term, reply.commit, "log_behind.commit")?,
         },
@@ -144,7 +148,16 @@ fn priority_in(priority: u32) -> Result<u8> {
     })
 }
 
-fn append_in(term: Term, append: peer::Append) -> Result<Body> {
+pub(super) fn append_out(prev: LogPosition, entries: &[Entry], commit: Index) -> peer::Append {
+    peer::Append {
+        prev: position_out(prev),
+        entries: entries.iter().map(entry_out).collect(),
+        commit,
+    }
+}
+
+/// Returns the entries of an append, and the position before them.
+pub(super) fn entries_in(term: Term, append: peer::Append) -> Result<(LogPosition, Vec<Entry>)> {
     let prev = position_in(term, append.prev, "append.prev")?;
     let mut entries = Vec::with_capacity(append.entries.len());
     let mut at = prev;
@@ -158,11 +171,7 @@ fn append_in(term: Term, append: peer::Append) -> Result<Body> {
         let payload = payload_in(entry)?;
         entries.push(Entry { at, payload });
     }
-    Ok(Body::Append {
-        prev,
-        entries,
-        commit: index_in(append.commit, "append.commit")?,
-    })
+    Ok((prev, entries))
 }
 
 /// An entry without a membership is a command, and an empty command is a no-op. So an ordinary entry needs no

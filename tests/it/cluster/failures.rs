@@ -100,6 +100,20 @@ async fn a_node_with_a_slow_disk_finds_the_outcome_of_a_write_after_its_leader_i
 }
 
 #[tokio::test]
+async fn a_leader_whose_link_loses_large_frames_is_replaced() {
+    let cluster = Cluster::new(3, Limits::default()).await;
+    let leader = cluster.leader().await;
+    write(&cluster.gateways[&leader], "k", "1").await;
+    *cluster.net.narrow.lock() = Some(leader);
+    // It blocks the log, and is sent again through the next leader, which never receives it.
+    let gateway = cluster.gateways[&leader].clone();
+    let large = put("large", &"x".repeat(2 * NARROW_BYTES));
+    spawn(async move { gateway.write(large, &gateway.context(PATIENCE)).await });
+    let next = new_leader(&cluster, leader).await;
+    write_with_retries(&cluster.gateways[&next], "k", &"x".repeat(2 * NARROW_BYTES)).await;
+}
+
+#[tokio::test]
 async fn a_leader_is_elected_and_stays_while_all_disks_are_slow() {
     let mut cluster = Cluster::new(3, Limits::default()).await;
     let first = cluster.leader().await;

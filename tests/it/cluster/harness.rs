@@ -38,7 +38,12 @@ pub fn long_election_timeout() -> Limits {
 #[derive(Clone, Default)]
 pub struct Net {
     pub nodes: Arc<Mutex<BTreeMap<NodeId, Node>>>,
+    /// The node whose link loses frames of more than [`NARROW_BYTES`].
+    pub narrow: Arc<Mutex<Option<NodeId>>>,
 }
+
+/// The largest frame that passes a narrow link.
+pub const NARROW_BYTES: usize = 1_400;
 
 /// The transport of one node.
 struct NodeTransport {
@@ -48,6 +53,9 @@ struct NodeTransport {
 
 impl Transport for NodeTransport {
     fn send(&self, to: NodeId, _lane: Lane, frame: Bytes) {
+        if frame.len() > NARROW_BYTES && *self.net.narrow.lock() == Some(self.from) {
+            return;
+        }
         let host = self.net.nodes.lock().get(&to).cloned();
         // A disconnected node cannot send either.
         if self.net.nodes.lock().contains_key(&self.from)

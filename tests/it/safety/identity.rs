@@ -45,7 +45,7 @@ fn remove_segments_from(cluster: &Cluster, at: usize, text: &str) {
 }
 
 /// Flips a bit of a text in the log. Returns its segment, with the new contents.
-fn damage_log(data_dir: &Path, text: &[u8]) -> (PathBuf, Vec<u8>) {
+pub fn damage_log(data_dir: &Path, text: &[u8]) -> (PathBuf, Vec<u8>) {
     for file in fs::read_dir(data_dir.join("log")).unwrap() {
         let path = file.unwrap().path();
         let mut bytes = fs::read(&path).unwrap();

@@ -10,6 +10,7 @@
 //! * [`events`]: an ordinary event fails no request.
 //! * [`reconciliation`]: a shard that has lost writes raises an alarm, and continues after a command.
 //! * [`restores`]: restored clusters differ from their originals, and from each other.
+//! * [`rollbacks`]: after a loss of synced data the cluster serves again by itself, from one history.
 //! * [`wrong_values`]: a stored value that is wrong never replaces the right one.
 
 mod access;
@@ -24,6 +25,7 @@ mod reconciliation;
 mod repair_calls;
 mod restores;
 mod reused_term;
+mod rollbacks;
 mod shard_outages;
 mod timeline;
 mod wrong_values;

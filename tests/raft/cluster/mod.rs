@@ -2,6 +2,8 @@
 
 mod clock;
 mod image;
+mod losses;
+mod packet;
 
 use std::collections::BTreeMap;
 
@@ -9,7 +11,7 @@ use bytes::Bytes;
 use sisyphus_base::rng::Rng;
 use sisyphus_base::types::{Index, LogPosition, NodeId};
 use sisyphus_raft::{
-    Base, Body, Capacity, Membership, MembershipChange, MembershipError, Message, NotLeader,
+    Base, Body, Capacity, LossFinding, Membership, MembershipChange, MembershipError, NotLeader,
     PRIORITY_MAX, Persist, ProposeError, Raft, RaftConfig, Ready, RoleName, TransferError,
 };
 
@@ -17,6 +19,7 @@ use crate::oracle::Oracle;
 use crate::show;
 pub use clock::{Clock, TICK_US};
 use image::Image;
+pub use packet::Packet;
 
 /// A replica with its disk and its state machine.
 pub struct Replica {
@@ -30,6 +33,8 @@ pub struct Replica {
     pub flushed: Base,
     /// The clock of this replica.
     pub clock: Clock,
+    /// An earlier copy of the log and the state machine.
+    copy: Option<(Image, Base)>,
     config: RaftConfig,
     starts: u64,
 }
@@ -48,7 +53,11 @@ pub struct SnapshotTransfer {
 pub struct Cluster {
     pub founders: Membership,
     pub replicas: BTreeMap<NodeId, Replica>,
-    pub network: Vec<Message>,
+    pub network: Vec<Packet>,
+    /// Replicas start with a roll call, as in a node.
+    pub has_roll_calls: bool,
+    /// The losses that replicas have reported.
+    pub findings: Vec<(NodeId, LossFinding)>,
     pub transfers: Vec<SnapshotTransfer>,
     pub oracle: Oracle,
     /// The side of a partition that each replica is on; empty without a partition.
@@ -110,6 +119,7 @@ impl Cluster {
                 applied: base.clone(),
                 flushed: base,
                 clock: Clock::default(),
+                copy: None,
                 config,
                 starts: 0,
             }
@@ -120,6 +130,8 @@ impl Cluster {
                 .map(|id| (NodeId(id), replica(NodeId(id))))
                 .collect(),
             network: Vec::new(),
+            has_roll_calls: false,
+            findings: Vec::new(),
             transfers: Vec::new(),
             oracle: Oracle::new(founders.clone()),
             sides: BTreeMap::new(),
@@ -154,6 +166,7 @@ impl Cluster {
     /// Starts a process with the content of its disk.
     pub fn start(&mut self, id: NodeId) {
         let (rng, now_us) = (self.rng.clone(), self.time_of(id));
+        let has_roll_call = self.has_roll_calls;
         let replica = self.replica(id);
         if replica.raft.is_some() {
             return;
@@ -162,7 +175,11 @@ impl Cluster {
         let rng = rng.fork(&format!("{id} start {}", replica.starts));
         let restored = replica.image.restored(&replica.flushed);
         replica.applied = replica.flushed.clone();
-        replica.raft = Some(Raft::new(replica.config.clone(), restored, rng, now_us));
+        let raft = (replica.raft).insert(Raft::new(replica.config.clone(), restored, rng, now_us));
+        if has_roll_call {
+            raft.call_roll(losses::PATIENCE);
+            raft.await_forgotten_voters();
+        }
         self.oracle.started(id);
         self.observe(id);
     }
@@ -177,14 +194,6 @@ impl Cluster {
         replica.raft = None;
         self.say(|| format!("{id} crashes"));
         self.oracle.crashed(id);
-    }
-
-    /// Crashes a replica, whose disk then lacks the last `count` entries and reports it.
-    pub fn damage(&mut self, id: NodeId, count: usize) {
-        self.crash(id, None);
-        self.replica(id).image.lose(count);
-        self.oracle.tally.damaged += 1;
-        self.say(|| format!("{id} loses {count} entries"));
     }
 
     /// Returns the reading of a replica's clock.
@@ -253,21 +262,24 @@ impl Cluster {
         Some(result.map(|()| read))
     }
 
-    /// Returns whether two replicas are on the same side of a partition.
-    pub fn is_connected(&self, one: NodeId, other: NodeId) -> bool {
-        self.sides.get(&one) == self.sides.get(&other)
+    /// Returns whether a sender and a receiver are on the same side of a partition.
+    pub fn is_connected(&self, (from, to): (NodeId, NodeId)) -> bool {
+        self.sides.get(&from) == self.sides.get(&to)
     }
 
-    /// Delivers a message, unless the receiver is down or on the other side.
-    pub fn deliver(&mut self, message: Message) {
-        if !self.is_connected(message.from, message.to) {
+    /// Delivers a packet, unless the receiver is down or on the other side.
+    pub fn deliver(&mut self, packet: Packet) {
+        if !self.is_connected(packet.ends()) {
             return;
         }
-        let to = message.to;
+        let (_, to) = packet.ends();
         let now_us = self.time_of(to);
-        self.say(|| show::message(&message));
+        self.say(|| show::packet(&packet));
         if let Some(raft) = self.raft(to) {
-            raft.step(message, now_us);
+            match packet {
+                Packet::Message(message) => raft.step(message, now_us),
+                Packet::Notice(notice) => raft.notice(notice),
+            }
             self.observe(to);
         }
     }
@@ -327,6 +339,7 @@ impl Cluster {
 
     /// Processes what a replica has ready. Returns whether there was anything.
     pub fn pump(&mut self, id: NodeId, apply_bytes: usize, announce_commits: bool) -> bool {
+        let has_notices = self.pump_notices(id);
         let now_us = self.time_of(id);
         let replica = self.replica(id);
         let Some(raft) = &mut replica.raft else {
@@ -341,7 +354,7 @@ impl Cluster {
         let ready = raft.ready(room, now_us);
         let leased = raft.brief().lease_reads - leased;
         if is_idle(&ready) {
-            return false;
+            return has_notices;
         }
         for entry in &ready.apply {
             let applied = &mut replica.applied;
@@ -379,7 +392,7 @@ impl Cluster {
             let called = matches!(message.body, Body::Vote { transfer: true, .. });
             self.oracle.tally.called += u64::from(called);
             self.oracle.sent(&message, &self.replicas);
-            self.network.push(message);
+            self.network.push(Packet::Message(message));
         }
         self.observe(id);
         true

@@ -36,6 +36,8 @@ pub struct Oracle {
     reads: BTreeMap<u64, (NodeId, Index)>,
     /// The clocks exceed their drift bound, so stale reads by leases are counted instead of rejected.
     pub clocks_unbounded: bool,
+    /// A replica has reported a loss, or was rolled back. A second history may begin, so only liveness is checked.
+    pub may_fork: bool,
     /// The number of events so far.
     pub tally: Tally,
 }
@@ -50,6 +52,7 @@ impl Oracle {
             seen: BTreeMap::new(),
             reads: BTreeMap::new(),
             clocks_unbounded: false,
+            may_fork: false,
             tally: Tally::default(),
         }
     }
@@ -74,6 +77,9 @@ impl Oracle {
 
     /// Checks linearizability: a read observes everything that was committed when it began.
     pub fn reads_ended(&mut self, answered: &[(u64, Index)], lost: &[u64]) {
+        if self.may_fork {
+            return;
+        }
         for (read, index) in answered {
             let (id, expected) = self.reads.remove(read).expect("a read is answered once");
             assert!(
@@ -92,6 +98,9 @@ impl Oracle {
 
     /// Checks state machine safety (§5.4.3): every replica applies the committed entries.
     pub fn applied(&mut self, id: NodeId, entries: &[Entry]) {
+        if self.may_fork {
+            return;
+        }
         for Entry { at, payload } in entries {
             let committed = self.committed.get(at.index as usize - 1);
             let committed = committed.map(|(position, _)| position);
@@ -102,11 +111,17 @@ impl Oracle {
 
     /// Checks a message that is sent.
     pub fn sent(&mut self, message: &Message, replicas: &BTreeMap<NodeId, Replica>) {
+        if self.may_fork {
+            return;
+        }
         self.promises.sent(message, replicas, &self.ledger);
     }
 
     /// Checks a replica after a step.
     pub fn observe(&mut self, id: NodeId, replicas: &BTreeMap<NodeId, Replica>) {
+        if self.may_fork {
+            return;
+        }
         let Some(raft) = &replicas[&id].raft else {
             return;
         };
@@ -141,6 +156,9 @@ impl Oracle {
 
     /// Checks all replicas completely, including state that should not have changed.
     pub fn observe_all(&mut self, replicas: &BTreeMap<NodeId, Replica>) {
+        if self.may_fork {
+            return;
+        }
         for (id, replica) in replicas {
             if let Some(raft) = &replica.raft {
                 self.ledger.look_at_all(*id, raft);

@@ -5,12 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use sisyphus_base::rng::Rng;
 use sisyphus_base::types::NodeId;
-use sisyphus_raft::{
-    Aim, Body, Membership, MembershipChange, Message, PRIORITY_MAX, Raft, RoleName,
-};
+use sisyphus_raft::{Aim, Membership, MembershipChange, PRIORITY_MAX, Raft, RoleName};
 
 use super::faults::Faults;
-use crate::cluster::{Cluster, TICK_US};
+use crate::cluster::{Cluster, Packet, TICK_US};
 use crate::oracle::Tally;
 
 /// The number of phases with faults, and the largest number of rounds in one.
@@ -84,6 +82,7 @@ impl Run {
                 config.priority = priorities.between(0, u64::from(PRIORITY_MAX)) as u8;
             }
         });
+        cluster.has_roll_calls = rng.fork("roll calls").chance(0.5);
         cluster.verbose = verbose.then(BTreeMap::new);
         cluster.oracle.clocks_unbounded = clocks == Clocks::Unbounded;
         cluster.ids().into_iter().for_each(|id| cluster.start(id));
@@ -109,7 +108,7 @@ impl Run {
         }
         self.set_clocks(&ids);
         for id in &ids {
-            if self.rng.chance(0.02) && self.may_damage() {
+            if self.draws_damage(*id) {
                 let count = self.rng.below(5) as usize;
                 self.cluster.damage(*id, count);
             } else if self.rng.chance(0.08) {
@@ -141,12 +140,17 @@ impl Run {
         }
     }
 
-    /// Returns whether a disk may lose entries. Only one may at a time, and only with a fixed membership: if
-    /// a majority is incomplete, or becomes so by a change, no leader may ever be elected again.
-    fn may_damage(&self) -> bool {
+    /// Returns whether a disk loses entries now. Without roll calls only one may at a time, since an incomplete majority
+    /// would never elect a leader. With them, all but the first may. The membership must be fixed.
+    fn draws_damage(&mut self, id: NodeId) -> bool {
         let replicas = &self.cluster.replicas;
         let whole = replicas.values().all(|replica| !replica.image.damaged);
-        whole && !self.changing && replicas.len() >= 3
+        let probability = match self.cluster.has_roll_calls {
+            true if id != NodeId(1) => 0.05,
+            false if whole && replicas.len() >= 3 => 0.02,
+            _ => 0.0,
+        };
+        self.rng.chance(probability) && !self.changing
     }
 
     fn split(&mut self, ids: &[NodeId]) {
@@ -206,7 +210,7 @@ impl Run {
             }
         }
         for message in self.arriving() {
-            let to = message.to;
+            let (_, to) = message.ends();
             self.cluster.deliver(message);
             self.pump(to);
         }
@@ -276,10 +280,10 @@ impl Run {
     }
 
     /// Returns the messages that arrive in this round. Others stay or are lost.
-    fn arriving(&mut self) -> Vec<Message> {
+    fn arriving(&mut self) -> Vec<Packet> {
         let mut arriving = Vec::new();
         for message in std::mem::take(&mut self.cluster.network) {
-            let connected = self.cluster.is_connected(message.from, message.to);
+            let connected = self.cluster.is_connected(message.ends());
             if (!connected && self.faults.hold) || self.is_late(&message) {
                 self.cluster.network.push(message);
             } else if connected && !self.is_lost(&message) {
@@ -297,18 +301,14 @@ impl Run {
         arriving
     }
 
-    fn is_late(&mut self, message: &Message) -> bool {
-        let slow = self.faults.slow == Some(message.body.kind());
+    fn is_late(&mut self, message: &Packet) -> bool {
+        let slow = self.faults.slow == Some(message.kind());
         self.rng.chance(self.faults.delay) || slow && self.rng.chance(SLOWNESS)
     }
 
-    fn is_lost(&mut self, message: &Message) -> bool {
-        let has_entries = match &message.body {
-            Body::Append { entries, .. } => !entries.is_empty(),
-            _ => false,
-        };
+    fn is_lost(&mut self, message: &Packet) -> bool {
         let lose_entries = self.rng.chance(self.faults.lose_entries);
-        self.rng.chance(self.faults.lose) || has_entries && lose_entries
+        self.rng.chance(self.faults.lose) || message.has_entries() && lose_entries
     }
 
     fn end_transfer(&mut self) {
@@ -325,6 +325,7 @@ impl Run {
     fn healed_round(&mut self) {
         self.cluster.now_us += TICK_US;
         for id in self.cluster.ids() {
+            self.cluster.rebuild_if_outvoted(id);
             self.cluster.start(id);
             self.cluster.tick(id);
             self.cluster.pump(id, 1000, false);
@@ -341,7 +342,6 @@ impl Run {
 
     /// Returns whether all members have applied all entries, and no membership change is left.
     fn is_settled(&mut self) -> bool {
-        let end = self.cluster.oracle.committed();
         let replicas = &self.cluster.replicas;
         let leads = |raft: &&Raft| raft.brief().role == RoleName::Leader;
         let mut leaders = replicas
@@ -350,13 +350,18 @@ impl Run {
         let (Some(leader), None) = (leaders.next(), leaders.next()) else {
             return false;
         };
+        let end = match self.cluster.oracle.may_fork {
+            true => leader.commit(),
+            false => self.cluster.oracle.committed(),
+        };
         let membership = leader.membership();
         let has_all = |id: NodeId| {
             let status = replicas[&id].raft.as_ref().map(Raft::brief);
-            status.is_some_and(|s| s.applied == end && s.last.index == end)
+            status.is_some_and(|s| s.applied == end && s.last == leader.brief().last)
         };
         let wishes = |aim: &Aim| *aim != Aim::Stay;
         !leader.is_transferring_leadership()
+            && leader.brief().last.index == end
             && !membership.is_joint()
             && !membership.learners.values().any(wishes)
             && membership.voters.contains(&leader.brief().id)

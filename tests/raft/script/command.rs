@@ -28,6 +28,9 @@ pub enum ScriptCommand {
         /// election timeout.
         #[arg(key, optional)]
         lease_drift: Option<u32>,
+        /// Replicas start with a roll call, and exchange notices.
+        #[arg(key, optional)]
+        roll_calls: Option<bool>,
     },
     /// Elects a replica, without output.
     Elect { id: u64 },
@@ -39,6 +42,8 @@ pub enum ScriptCommand {
         #[arg(key, optional)]
         times: Option<u64>,
     },
+    /// Advances the timers of all replicas, and delivers all messages after each tick. Prints no messages.
+    Run { ticks: u64 },
     /// Advances the time without any timer event.
     Wait { ms: u64 },
     /// Makes the clock of a replica fast or slow by a percentage.
@@ -89,6 +94,8 @@ pub enum ScriptCommand {
     Settle,
     /// Partitions these replicas from the others. Messages across the partition wait.
     Isolate { ids: Vec<u64> },
+    /// Loses all further messages of a replica that carry entries.
+    NarrowLink { id: u64 },
     /// Ends the partition.
     Heal,
     /// Suspends the disk of a replica.
@@ -110,6 +117,12 @@ pub enum ScriptCommand {
     },
     /// Crashes a replica, whose disk then lacks the last entries and reports it.
     Damage { id: u64, entries: usize },
+    /// Takes a copy of the disk of a replica.
+    Copy { id: u64 },
+    /// Crashes a replica, and replaces its disk by the copy.
+    RollBack { id: u64 },
+    /// Restarts an outvoted replica without its log and its state.
+    Rebuild { id: u64 },
     /// Restarts a replica.
     Restart { id: u64 },
     /// Makes the state machine durable and compacts the log, except for the last `keep` entries.

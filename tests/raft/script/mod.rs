@@ -17,9 +17,8 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use goldenscript::{Context, Runner};
 use sisyphus_base::types::NodeId;
-use sisyphus_raft::Message;
 
-use crate::cluster::{Cluster, SnapshotTransfer, TICK_US};
+use crate::cluster::{Cluster, Packet, SnapshotTransfer, TICK_US};
 use crate::show;
 use command::ScriptCommand;
 
@@ -34,6 +33,8 @@ pub struct ScriptRunner {
     held: BTreeSet<NodeId>,
     /// The replicas whose state machines are suspended.
     full: BTreeSet<NodeId>,
+    /// The replica whose link loses entries.
+    narrow: Option<NodeId>,
     /// The clock drift that replicas assume at most.
     drift_percent: u32,
     /// The last output of each replica.
@@ -64,6 +65,7 @@ impl Runner for ScriptRunner {
                     }
                 }
             }
+            ScriptCommand::Run { ticks } => self.run_ticks(*ticks)?,
             ScriptCommand::Wait { ms } => self.cluster()?.now_us += 1_000 * ms,
             ScriptCommand::Clock { id, fast, slow } => {
                 let percent = fast.unwrap_or(0) - slow.unwrap_or(0);
@@ -102,7 +104,7 @@ impl Runner for ScriptRunner {
                 let again = self.cluster()?.network.clone();
                 self.cluster()?
                     .network
-                    .extend(again.into_iter().filter(|m| m.to.0 == *to));
+                    .extend(again.into_iter().filter(|m| m.ends().1.0 == *to));
             }
             ScriptCommand::Lose { from, to, only } => {
                 self.take(*from, *to, only.as_deref(), true)?;
@@ -112,6 +114,7 @@ impl Runner for ScriptRunner {
                 let cut = ids.iter().map(|id| (NodeId(*id), 1));
                 self.cluster()?.sides = cut.collect();
             }
+            ScriptCommand::NarrowLink { id } => self.narrow = Some(NodeId(*id)),
             ScriptCommand::Heal => self.cluster()?.sides.clear(),
             ScriptCommand::HoldDisk { id } => {
                 self.held.insert(NodeId(*id));
@@ -129,6 +132,9 @@ impl Runner for ScriptRunner {
             }
             ScriptCommand::Crash { id, written } => self.cluster()?.crash(NodeId(*id), *written),
             ScriptCommand::Damage { id, entries } => self.cluster()?.damage(NodeId(*id), *entries),
+            ScriptCommand::Copy { id } => self.cluster()?.copy(NodeId(*id)),
+            ScriptCommand::RollBack { id } => self.cluster()?.roll_back(NodeId(*id)),
+            ScriptCommand::Rebuild { id } => self.cluster()?.rebuild_if_outvoted(NodeId(*id)),
             ScriptCommand::Restart { id } => self.cluster()?.start(NodeId(*id)),
             ScriptCommand::Flush { id, keep } => {
                 self.cluster()?.flush(NodeId(*id), keep.unwrap_or(0))
@@ -162,6 +168,7 @@ impl ScriptRunner {
             spare,
             low_priority,
             lease_drift,
+            roll_calls,
         } = line
         else {
             unreachable!("the caller has matched the command");
@@ -181,6 +188,7 @@ impl ScriptRunner {
             }
         });
         self.drift_percent = lease_drift.unwrap_or_default();
+        cluster.has_roll_calls = roll_calls.unwrap_or(false);
         cluster.ids().into_iter().for_each(|id| cluster.start(id));
         for (id, replica) in &cluster.replicas {
             let line = show::replica(*id, replica.raft.as_ref(), &cluster.founders);
@@ -259,18 +267,32 @@ impl ScriptRunner {
         to: Option<u64>,
         only: Option<&str>,
         across: bool,
-    ) -> Result<Vec<Message>, &'static str> {
+    ) -> Result<Vec<Packet>, &'static str> {
         let cluster = self.cluster()?;
-        let fits = |message: &Message| {
-            from.is_none_or(|from| message.from.0 == from)
-                && to.is_none_or(|to| message.to.0 == to)
-                && only.is_none_or(|only| message.body.kind() == only)
+        let fits = |packet: &Packet| {
+            let (sender, receiver) = packet.ends();
+            from.is_none_or(|from| sender.0 == from)
+                && to.is_none_or(|to| receiver.0 == to)
+                && only.is_none_or(|only| packet.kind() == only)
         };
         let all = std::mem::take(&mut cluster.network);
-        let passes = |m: &Message| fits(m) && (across || cluster.is_connected(m.from, m.to));
+        let passes = |m: &Packet| fits(m) && (across || cluster.is_connected(m.ends()));
         let (taken, left) = all.into_iter().partition(passes);
         cluster.network = left;
         Ok(taken)
+    }
+
+    /// Lets time pass without losing messages, except across a partition. Prints only reads and findings.
+    fn run_ticks(&mut self, ticks: u64) -> Result<(), Box<dyn Error>> {
+        for _ in 0..ticks {
+            let cluster = self.cluster()?;
+            cluster.ids().into_iter().for_each(|id| cluster.tick(id));
+            self.settle()?;
+            self.cluster()?.network.clear();
+        }
+        let events = self.out.lines().filter(|line| !line.contains(" → "));
+        self.out = events.flat_map(|line| [line, "\n"]).collect();
+        Ok(())
     }
 
     fn settle(&mut self) -> Result<(), Box<dyn Error>> {
@@ -280,7 +302,7 @@ impl ScriptRunner {
             let waiting = cluster.network.iter();
             let mut passing = waiting
                 .enumerate()
-                .filter(|(_, m)| cluster.is_connected(m.from, m.to));
+                .filter(|(_, m)| cluster.is_connected(m.ends()));
             let Some((at, _)) = passing.next() else {
                 return Ok(());
             };
@@ -293,6 +315,7 @@ impl ScriptRunner {
     /// Processes everything that is ready, and prints the sent messages.
     fn pump(&mut self) -> Result<(), &'static str> {
         let (held, full) = (self.held.clone(), self.full.clone());
+        let narrow = self.narrow;
         let cluster = self.cluster()?;
         let waiting = cluster.network.len();
         let answers = cluster.reads_ended.len();
@@ -306,10 +329,13 @@ impl ScriptRunner {
         }
         let sent: Vec<String> = cluster.network[waiting..]
             .iter()
-            .map(show::message)
+            .map(show::packet)
             .collect();
         let ended = cluster.reads_ended[answers..].iter().map(show::read_end);
-        let lines: Vec<String> = sent.into_iter().chain(ended).collect();
+        let findings = cluster.findings.drain(..).map(|it| show::finding(&it));
+        let lines: Vec<String> = sent.into_iter().chain(ended).chain(findings).collect();
+        let is_lost = |packet: &Packet| Some(packet.ends().0) == narrow && packet.has_entries();
+        cluster.network.retain(|packet| !is_lost(packet));
         lines.iter().for_each(|line| self.print(line));
         Ok(())
     }

@@ -1,0 +1,80 @@
+//! Forgotten voters: a replica on a copy of its directory from before its group grew.
+//!
+//! Such a replica counts by a membership that is too small. Alone, it even is a quorum, so it elects itself and commits a second
+//! history. Terms cannot decide between the two, because it has leapt (`leap.rs`). The later committed membership decides.
+//!
+//! A leader or a sole voter asks for a report when a replica outside its log leads or campaigns. A follower that contradicts its
+//! leader sends one unasked. The reported membership is the later one if it has all of this replica's voters, and one more that
+//! votes nowhere in this log. If this log also lacks the committed entry of the report:
+//!
+//! | this replica | consequence |
+//! |---|---|
+//! | has committed a history that would win by its terms | it is outvoted, and its node replaces its log |
+//! | is the only voter, and has a history that would lose | it has lost entries: it stops leading, and the others restore its log |
+//! | has other voters, and has committed nothing later | it may merely lag, and the usual rules apply |
+
+use super::role::Role;
+use super::shared::SharedState;
+use super::{Base, Body, LogConflict, Membership, Message, Raft};
+use crate::types::NodeId;
+
+impl SharedState {
+    /// Returns whether this replica is the only voter, as far as it knows.
+    pub fn is_only_voter(&self) -> bool {
+        self.membership().electors().eq([self.id()])
+    }
+
+    /// Returns whether a membership has all present voters, and one that this log does not know as a voter.
+    fn is_superseded_by(&self, other: &Membership) -> bool {
+        let has_voted = |id| self.log.memberships_since(0).any(|it| it.is_voter(id));
+        self.membership().electors().all(|id| other.is_voter(id))
+            && other.electors().any(|id| !has_voted(id))
+    }
+}
+
+impl Raft {
+    /// Asks the sender of a message for its report, if it may know voters that this replica has forgotten.
+    pub(super) fn inquire_of_stranger(&mut self, message: &Message) {
+        let shared = &mut self.shared;
+        let decides = shared.is_only_voter() || matches!(self.role, Role::Leader(_));
+        let is_voter = match message.body {
+            Body::Append { .. } | Body::Heartbeat { .. } => true,
+            Body::PreVote { last } => message.term > last.term,
+            _ => false,
+        };
+        let is_known = |it: &Membership| it.is_voter(message.from);
+        if is_voter && decides && !shared.log.memberships_since(0).any(is_known) {
+            shared.inquire(message.from);
+        }
+    }
+
+    /// Gives way if a peer has committed a later membership in a history that this replica lacks.
+    pub(super) fn compare_memberships(&mut self, peer: NodeId, committed: &Base) {
+        let shared = &mut self.shared;
+        let at = committed.at;
+        let differs = |own: Base| own.membership != committed.membership;
+        let lacks = shared.log.lacks(at) || shared.log.base_at(at.index).is_some_and(differs);
+        if !lacks || !shared.is_voter() || !shared.is_superseded_by(&committed.membership) {
+            return;
+        }
+        // A sole voter commits whatever it has.
+        let own = match shared.is_only_voter() {
+            true => shared.log.last(),
+            false => shared.committed(),
+        };
+        if own >= at {
+            shared.report_conflict(LogConflict {
+                at: own,
+                peer: Some(peer),
+                is_outvoted: true,
+            });
+        } else if shared.is_only_voter() {
+            shared.begin_recovery();
+        } else {
+            return;
+        }
+        if !matches!(self.role, Role::Follower(_)) {
+            self.transition(self.shared.step_down());
+        }
+    }
+}
