@@ -22,6 +22,11 @@ impl Raft {
         self.shared.term / first_term(1)
     }
 
+    /// Returns the first term of the epoch that this replica is in.
+    pub(super) fn first_term_of_epoch(&self) -> Term {
+        self.epoch() * first_term(1)
+    }
+
     /// Returns whether a term is of an earlier epoch than this one.
     pub fn precedes_epoch(term: Term, epoch: u32) -> bool {
         term < first_term(epoch)

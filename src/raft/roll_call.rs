@@ -15,7 +15,7 @@
 //! version; beside them it lasts its whole patience.
 //!
 //! Committed entries are still lost if no replica that has them answers in time. So a replica that has missed an answer, or
-//! passes a reported log over, leaps to a random term first (`leap.rs`).
+//! passes a reported log over, leaps to a distant term first (`leap.rs`).
 //!
 //! A sole voter asks its learners. It may also have forgotten voters, whom it cannot ask. So it waits its whole patience for them
 //! to call (`forgotten.rs`), and leaps.

@@ -57,7 +57,9 @@ pub(super) struct SharedState {
     pub elapsed: u32,
     /// This replica's clock in microseconds, as last reported.
     pub now_us: u64,
-    /// The time on that clock until which this replica votes for no candidate, because of a lease promise.
+    /// The wall clock in milliseconds since 1970, as last reported; 0 if there is none.
+    pub wall_ms: u64,
+    /// The time on the first of these clocks until which this replica votes for no candidate, because of a lease promise.
     pub promised_until_us: u64,
     /// The number of reads that were served by a lease.
     pub lease_reads: u64,
@@ -123,6 +125,7 @@ impl SharedState {
             leaderless_ticks: 0,
             elapsed: 0,
             now_us,
+            wall_ms: 0,
             promised_until_us: 0,
             lease_reads: 0,
             implausible_terms: 0,

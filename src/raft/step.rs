@@ -13,8 +13,9 @@ use crate::types::{LogPosition, NodeId, Term};
 /// elections.
 const TERM_MAX: Term = 1 << 62;
 
-/// The largest plausible distance between the term of a message and this replica's. Terms rise by at most a few
-/// per second, and by one leap per start (`leap.rs`), so it takes millions of starts to get that far. One message of a
+/// The largest plausible distance between the term of a message and this replica's. Terms follow the clock
+/// up to half of it, and rise by one random leap per start beyond that (`leap.rs`). So it takes a million starts to get that far.
+/// One message of a
 /// defective peer could otherwise use up all terms, durably and on all replicas.
 pub(super) const TERM_STEP_MAX: Term = 1 << 39;
 

@@ -110,6 +110,12 @@ impl RaftGroup {
         is_current && is_leader && at.term <= term
     }
 
+    /// Advances the timers of Raft, and its knowledge of the time.
+    pub fn tick(&mut self) {
+        self.raft.set_wall_ms(self.clock.wall_ms());
+        self.raft.tick(self.now_us());
+    }
+
     /// Passes the message of a peer to Raft.
     pub fn step(&mut self, message: Message) {
         self.removal_polls.record(message.from);

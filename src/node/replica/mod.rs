@@ -180,7 +180,7 @@ impl Replica {
 
     fn tick(&mut self) {
         self.commit_notice.tick();
-        self.group.raft.tick(self.group.clock.now_us());
+        self.group.tick();
         if self.disk.hangs() && !self.group.is_leader() {
             self.dispatch().release_callers();
         }

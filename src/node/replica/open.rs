@@ -204,6 +204,7 @@ fn assemble(
         rng.fork("raft"),
         clock.now_us(),
     );
+    raft.set_wall_ms(clock.wall_ms());
     // A holder of a more recent log is asked at every heartbeat, and must not expire in between.
     let patience = ROLL_CALL_MS.div_ceil(config.limits.tick_ms);
     raft.call_roll(patience.max(config.limits.election_ticks.into()));

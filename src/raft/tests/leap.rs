@@ -73,3 +73,23 @@ fn a_second_leader_of_a_term_is_reported_and_ends_that_term() {
         assert!(!is_same_history(term, group.status(next).term));
     }
 }
+
+/// Returns the term of the leader that two replicas elect without the third, at this time in milliseconds since 1970.
+fn term_at(wall_ms: u64) -> u64 {
+    let mut group = rolled_back();
+    group.cut.insert(NodeId(1));
+    (2..=3).for_each(|id| group.raft(id).set_wall_ms(wall_ms));
+    group.tick(LONG);
+    let leader = group.leader().expect("two of three elect a leader");
+    group.status(leader).term
+}
+
+#[test]
+fn a_history_that_begins_a_second_later_has_higher_terms() {
+    const NOW_MS: u64 = 1_800_000_000_000;
+    let [first, second] = [NOW_MS, NOW_MS + 1_000].map(term_at);
+    assert!(first < second && !is_same_history(first, second));
+    for wrong_ms in [0, 2 * NOW_MS, u64::MAX] {
+        assert!((32..1 << 20).contains(&term_at(wrong_ms)), "{wrong_ms}");
+    }
+}

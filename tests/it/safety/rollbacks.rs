@@ -50,32 +50,38 @@ async fn await_alarm(cluster: &Cluster, at: usize, member: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_that_returns_with_another_history_serves_no_read_from_it() {
-    let mut cluster = Cluster::start("lost-history", 3);
-    introduced(&cluster).await;
-    put(&cluster, 0, "first").await;
-    [1, 2].into_iter().for_each(|at| cluster.kill(at));
-    save(&cluster, 1);
-    cluster.restart(1);
-    // Node 1 then has applied far more entries than the other history will have.
-    for _ in 0..50 {
-        put(&cluster, 0, "lost").await;
-    }
-    cluster.kill(0);
-    roll_back(&mut cluster, 1);
-    [1, 2].into_iter().for_each(|at| cluster.restart(at));
-    put(&cluster, 1, "kept").await;
+async fn the_later_history_wins_in_all_shards_and_no_read_sees_the_other() {
+    for shards in [1, 4] {
+        let mut cluster = Cluster::start(&format!("lost-history-{shards}"), 3);
+        split(&cluster, shards).await;
+        put(&cluster, 0, "first").await;
+        (0..3).for_each(|at| cluster.kill(at));
+        save(&cluster, 1);
+        [0, 1].into_iter().for_each(|at| cluster.restart(at));
+        // Node 1 then has applied far more entries than the other history will have.
+        for _ in 0..50 {
+            put(&cluster, 0, "lost").await;
+        }
+        cluster.kill(0);
+        roll_back(&mut cluster, 1);
+        [1, 2].into_iter().for_each(|at| cluster.restart(at));
+        put(&cluster, 1, "kept").await;
+        let two = Caller::of(&cluster, 1).await;
+        let has_leaders = async || two.http("GET /health").await.status == 200;
+        eventually("all shards serve", has_leaders).await;
+        [1, 2].into_iter().for_each(|at| cluster.kill(at));
 
-    cluster.restart(0);
-    let (one, mut values) = (Caller::of(&cluster, 0).await, Vec::new());
-    // The node closes its connections when it starts again for its repair.
-    while values.is_empty() || !cluster.data_dir(0).join("evidence").exists() {
-        let (is_read, output) = sicli(&cluster, 0, "get key");
-        values.extend(is_read.then_some(output));
+        (0..3).for_each(|at| cluster.restart(at));
+        // The node closes its connections when it starts again for its repair.
+        let is_repaired = async || {
+            let (is_read, value) = sicli(&cluster, 0, "get key");
+            assert!(!is_read || value.contains("kept"), "{value}");
+            is_read && cluster.data_dir(0).join("evidence").exists()
+        };
+        eventually("the repair of node 1", is_repaired).await;
+        await_alarm(&cluster, 1, "1").await;
+        assert!(!cluster.data_dir(1).join("evidence/log").exists());
     }
-    assert!(values.iter().all(|it| it.contains("kept")), "{values:?}");
-    one.ready().await;
-    await_alarm(&cluster, 1, "1").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
