@@ -1,9 +1,8 @@
 //! Tests of the gRPC API, with etcd's messages.
 
-use std::time::Duration;
-
 use sisyphus::rpc::{
     etcd::is_not_done,
+    framing,
     proto::etcdserverpb::{
         AlarmRequest, CompactionRequest, Compare, DeleteRangeRequest, MemberListRequest,
         PutRequest, RangeRequest, RequestOp, StatusRequest, TxnRequest,
@@ -16,10 +15,13 @@ use sisyphus::rpc::{
         response_op::Response as Result,
     },
 };
-use tonic::{Code, Request, transport::Channel};
+use tonic::{Code, Request, Status, transport::Channel};
 use tonic_health::pb::{HealthCheckRequest, health_client::HealthClient};
 
-use crate::api::node::{SingleNode, TempDir, three_nodes};
+use crate::api::{
+    call::{RawCall, connect},
+    node::{SingleNode, TempDir, three_nodes},
+};
 
 pub async fn channel(address: std::net::SocketAddr) -> Channel {
     Channel::from_shared(format!("http://{address}"))
@@ -316,6 +318,20 @@ async fn a_write_with_an_identity_is_applied_once() {
     );
 }
 
+/// Returns the error of a call with a short deadline, which only the server enforces. tonic's client would race with it.
+async fn refusal_at_deadline(
+    to: std::net::SocketAddr,
+    method: &str,
+    request: impl prost::Message,
+    headers: &[(&str, &str)],
+) -> Status {
+    let headers = [headers, &[("grpc-timeout", "400m")]].concat();
+    let path = format!("/etcdserverpb.KV/{method}");
+    let mut call = RawCall::begin(&connect(to, 1 << 20).await, &path, &headers).await;
+    call.send(framing::encode(&request).unwrap(), true);
+    call.next::<()>().await.unwrap_err()
+}
+
 #[tokio::test]
 async fn without_a_quorum_requests_end_at_their_deadline_and_stale_reads_work() {
     let dir = TempDir::new();
@@ -327,20 +343,15 @@ async fn without_a_quorum_requests_end_at_their_deadline_and_stale_reads_work() 
     for server in servers.drain(1..) {
         server.stop().await;
     }
-    let mut read = Request::new(prefix("k", ""));
-    read.set_timeout(Duration::from_millis(400));
-    let status = kv.range(read).await.unwrap_err();
-    assert!(
-        matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded),
-        "{status:?}"
-    );
-    let mut write = Request::new(put("k", "w"));
-    write.set_timeout(Duration::from_millis(400));
-    let status = kv.put(write).await.unwrap_err();
-    assert!(
-        status.code() == Code::DeadlineExceeded || is_not_done(&status),
-        "{status:?}"
-    );
+    let to = servers[0].addresses().client;
+    let status = refusal_at_deadline(to, "Range", prefix("k", ""), &[]).await;
+    assert_eq!(status.code(), Code::Unavailable, "{status:?}");
+    // A write that a lost leader may have received has an unknown outcome.
+    let mut maintenance = MaintenanceClient::new(channel(to).await);
+    let mut leader = async || maintenance.status(StatusRequest {}).await.unwrap();
+    while leader().await.into_inner().leader != 0 {}
+    let status = refusal_at_deadline(to, "Put", put("k", "w"), &[]).await;
+    assert!(is_not_done(&status), "{status:?}");
     let mut stale = prefix("k", "");
     stale.serializable = true;
     assert_eq!(
@@ -353,11 +364,8 @@ async fn without_a_quorum_requests_end_at_their_deadline_and_stale_reads_work() 
     let seen = kv.range(seen).await.unwrap();
     assert!(seen.metadata().contains_key("sisyphus-behind-entries"));
     assert_eq!(seen.into_inner().kvs[0].value, "v");
-    let mut unseen = Request::new(prefix("k", ""));
-    unseen.set_timeout(Duration::from_millis(300));
-    let metadata = unseen.metadata_mut();
-    metadata.insert("sisyphus-min-revision", 9_000.into());
-    let status = kv.range(unseen).await.unwrap_err();
+    let unseen = [("sisyphus-min-revision", "9000")];
+    let status = refusal_at_deadline(to, "Range", prefix("k", ""), &unseen).await;
     assert!(is_not_done(&status), "{status:?}");
     let mut wrong = Request::new(prefix("k", ""));
     let metadata = wrong.metadata_mut();
