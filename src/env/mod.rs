@@ -36,6 +36,7 @@ mod mem_disk;
 mod net;
 mod on_drop;
 mod os_bad_sectors;
+mod os_descriptor;
 mod os_disk;
 mod os_file;
 mod os_resources;

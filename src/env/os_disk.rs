@@ -30,10 +30,12 @@ const LOCK: &str = "LOCK";
 /// The files below one directory, which is locked for this process as long as the value exists.
 ///
 /// Reads that the page cache answers run on the calling thread: a switch to another thread would cost more than they do.
-/// So do writes, except on the threads that serve a server's requests. Other reads, syncs with their writes, and everything
-/// that changes or reads directories run on a blocking thread. On a fast drive that switch costs as much as a
+/// So do writes, except on the threads that serve a server's requests, which never wait for the device. Other reads, syncs with
+/// their writes, and everything that changes or reads directories run on a blocking thread. On a fast drive that switch costs as much as a
 /// third of the sync itself. [`File::write_synced_now`] avoids it as long as syncs are fast and the runtime
 /// has other threads for other tasks.
+///
+/// A symbolic link to a directory counts as that directory, which may be on another file system.
 #[derive(Debug)]
 pub struct OsDisk {
     root: PathBuf,
@@ -104,23 +106,20 @@ impl OsDisk {
 /// Opens a file outside the data directory for reading, such as a snapshot that an operator names.
 pub async fn open_file(path: &Path) -> DiskResult<Arc<dyn File>> {
     let (shown, place) = (path.to_string_lossy(), path.to_owned());
-    let file = blocking("open", &shown, move || fs::File::open(place)).await?;
-    Ok(OsFile::share(&shown, file))
+    OsFile::open("open", &shown, move || fs::File::open(place)).await
 }
 
 #[async_trait]
 impl Disk for OsDisk {
     async fn open(&self, path: &str) -> DiskResult<Arc<dyn File>> {
         let place = self.file_path("open", path)?;
-        let file = blocking("open", path, move || open_options().open(place)).await?;
-        Ok(OsFile::share(path, file))
+        OsFile::open("open", path, move || open_options().open(place)).await
     }
 
     async fn create(&self, path: &str) -> DiskResult<Arc<dyn File>> {
         let place = self.file_path("create", path)?;
         let create = move || open_options().create_new(true).open(place);
-        let file = blocking("create", path, create).await?;
-        Ok(OsFile::share(path, file))
+        OsFile::open("create", path, create).await
     }
 
     async fn create_dir(&self, path: &str) -> DiskResult<()> {

@@ -26,8 +26,8 @@ use tokio::{
 };
 
 use super::{
-    DiskError, DiskResult, File, PAGE_BYTES, on_drop::OnDrop, os_bad_sectors, platform,
-    threads::is_serving,
+    DiskError, DiskResult, File, PAGE_BYTES, on_drop::OnDrop, os_bad_sectors,
+    os_descriptor::Descriptor, platform, threads::is_serving,
 };
 
 /// The largest read that allocates its buffer without asking for the file's length first.
@@ -59,24 +59,35 @@ pub(super) struct OsFile {
 /// A file with the duration of its last sync.
 #[derive(Debug)]
 struct TimedFile {
-    file: fs::File,
+    file: Arc<Descriptor>,
     /// The duration of the last sync in microseconds. At first it is unknown, which counts as the longest.
     sync_us: AtomicU64,
 }
 
 impl OsFile {
-    pub fn share(path: &str, file: fs::File) -> Arc<dyn File> {
-        Arc::new(OsFile {
+    /// Returns the file that `open` opens on a blocking thread.
+    pub async fn open(
+        op: &'static str,
+        path: &str,
+        open: impl FnOnce() -> io::Result<fs::File> + Send + 'static,
+    ) -> DiskResult<Arc<dyn File>> {
+        let file = blocking(op, path, move || Descriptor::new(open()?)).await?;
+        Ok(Arc::new(OsFile {
             file: Arc::new(TimedFile {
-                file,
+                file: Arc::new(file),
                 sync_us: AtomicU64::new(u64::MAX),
             }),
             path: path.to_owned(),
-        })
+        }))
     }
 
     fn named<T>(&self, op: &'static str, result: io::Result<T>) -> DiskResult<T> {
         result.map_err(|error| DiskError::new(op, &self.path, &error))
+    }
+
+    /// Returns true if a call that can wait for the device may run on the calling thread.
+    fn may_block(&self) -> bool {
+        !is_serving() || self.file.file.is_in_memory
     }
 
     /// Writes on the calling thread, unless that serves requests: a write can wait for the device, or for a frozen file system.
@@ -87,14 +98,15 @@ impl OsFile {
         write: impl FnOnce(&TimedFile, &[u8]) -> io::Result<T> + Send + 'static,
     ) -> DiskResult<T> {
         if !is_serving() {
+            self.file.file.await_cancelled();
             return self.named(op, write(&self.file, bytes));
         }
         self.lend(op, &mut bytes.to_vec(), |file, bytes| write(file, &bytes))
             .await
     }
 
-    /// Lends bytes to a write on a blocking thread. A cancelled call takes them back, and so writes nothing afterwards: its file may
-    /// be opened again.
+    /// Lends bytes to a write on a blocking thread. A cancelled call never waits for it, and writes nothing after the
+    /// next write or opening of its file.
     async fn lend<T: Send + 'static>(
         &self,
         op: &'static str,
@@ -104,8 +116,12 @@ impl OsFile {
         let file = self.file.clone();
         let lent = Arc::new(Mutex::new(mem::take(bytes)));
         let source = lent.clone();
-        let _take_back = OnDrop(|| *bytes = mem::take(&mut lent.lock()));
-        blocking(op, &self.path, move || write(&file, source.lock())).await
+        let _take_back = OnDrop(|| *bytes = self.file.file.take_back(&lent));
+        let write = move || {
+            file.file.await_cancelled();
+            write(&file, source.lock())
+        };
+        blocking(op, &self.path, write).await
     }
 }
 
@@ -132,7 +148,7 @@ impl TimedFile {
         let mut bytes = Vec::with_capacity(length);
         while bytes.len() < length {
             let at = offset + bytes.len() as u64;
-            match rustix::io::pread(&self.file, spare_capacity(&mut bytes), at) {
+            match rustix::io::pread(&**self.file, spare_capacity(&mut bytes), at) {
                 Ok(0) => break,
                 Ok(_) | Err(Errno::INTR) => {}
                 Err(error) => return Err(error.into()),
@@ -169,12 +185,12 @@ impl File for OsFile {
             // The offset with all bits set would stand for the position of the file.
             match platform::read_cached(&self.file.file, &mut bytes, offset.min(u64::MAX - 1)) {
                 Some(read) if read == length => return Ok(bytes.into()),
-                Some(_) => {}
-                None => {
+                None if self.may_block() => {
                     if let Ok(read) = self.file.read(offset, length) {
                         return Ok(read);
                     }
                 }
+                Some(_) | None => {}
             }
         }
         let share = length.div_ceil(COLD_READ_BYTES).clamp(1, COLD_READS_MAX);
@@ -188,7 +204,7 @@ impl File for OsFile {
     }
 
     fn prefetch(&self, offset: u64, length: u64) {
-        platform::prefetch(&self.file.file, offset, length);
+        self.file.file.prefetch(offset, length);
     }
 
     async fn append(&self, bytes: &[u8]) -> DiskResult<u64> {
@@ -211,7 +227,8 @@ impl File for OsFile {
     }
 
     fn write_now(&self, offset: u64, bytes: &[u8]) -> Option<DiskResult<()>> {
-        Some(self.named("write", self.file.write(offset, bytes)))
+        let write = || self.named("write", self.file.write(offset, bytes));
+        self.may_block().then(write)
     }
 
     fn write_synced_now(&self, offset: u64, bytes: &[u8]) -> Option<DiskResult<()>> {
@@ -224,7 +241,11 @@ impl File for OsFile {
 
     async fn truncate(&self, length: u64) -> DiskResult<()> {
         let file = self.file.clone();
-        blocking("truncate", &self.path, move || file.file.set_len(length)).await
+        let truncate = move || {
+            file.file.await_cancelled();
+            file.file.set_len(length)
+        };
+        blocking("truncate", &self.path, truncate).await
     }
 
     async fn sync(&self) -> DiskResult<()> {
@@ -233,7 +254,11 @@ impl File for OsFile {
     }
 
     async fn length(&self) -> DiskResult<u64> {
-        self.named("length", self.file.length())
+        if self.may_block() {
+            return self.named("length", self.file.length());
+        }
+        let file = self.file.clone();
+        blocking("length", &self.path, move || file.length()).await
     }
 }
 

@@ -21,6 +21,9 @@ pub use self::proc::process_usage;
 /// The advice for mapped memory that will be written completely, and then searched.
 pub const MAPPING_ADVICE: &[Advice] = &[Advice::LinuxHugepage, Advice::LinuxPopulateWrite];
 
+/// The type of `tmpfs`.
+const TMPFS_MAGIC: fs::FsWord = 0x0102_1994;
+
 /// Makes the data and the length of a file durable, but not its timestamps.
 pub fn sync(file: &File) -> io::Result<()> {
     file.sync_data()
@@ -47,6 +50,16 @@ pub fn read_cached(file: &File, buffer: &mut [u8], offset: u64) -> Option<usize>
         Err(Errno::AGAIN) => Some(0),
         Err(_) => None,
     }
+}
+
+/// Keeps reads from storing the time of access, for which even a cached one can wait. Only the file's owner may do that.
+pub fn omit_access_times(file: &File) {
+    let _ = fs::fcntl_setfl(file, fs::OFlags::NOATIME);
+}
+
+/// Returns true if a file is in a file system without a device.
+pub fn is_in_memory(file: &File) -> bool {
+    fs::fstatfs(file).is_ok_and(|system| system.f_type == TMPFS_MAGIC)
 }
 
 /// Returns the control groups of this process, one line for each hierarchy.

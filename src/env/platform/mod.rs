@@ -4,7 +4,9 @@
 //! |---|---|---|
 //! | [`sync`] | `fdatasync` | `F_FULLFSYNC` on macOS, whose `fsync` leaves data in the drive's cache; else `fsync` |
 //! | [`prefetch`] | `posix_fadvise` | nothing |
-//! | [`read_cached`] | `preadv2` that does not wait | nothing: the read may block its thread |
+//! | [`read_cached`] | `preadv2` that does not wait | nothing: a server reads on blocking threads |
+//! | [`omit_access_times`] | `O_NOATIME` | nothing |
+//! | [`is_in_memory`] | `fstatfs` | false |
 //! | [`lower_thread_priority`] | `setpriority` | nothing: there it would apply to the whole process |
 //! | [`process_usage`] | `/proc` | the crate `sysinfo` |
 //! | [`control_groups`] | `/proc` | none |

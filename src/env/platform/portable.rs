@@ -37,6 +37,14 @@ pub fn read_cached(_: &File, _buffer: &mut [u8], _offset: u64) -> Option<usize> 
     None
 }
 
+/// Does nothing: only the options of a mount decide that.
+pub fn omit_access_times(_: &File) {}
+
+/// Returns false: any file system may have a device.
+pub fn is_in_memory(_: &File) -> bool {
+    false
+}
+
 /// Returns `None`: there are no control groups.
 pub fn control_groups() -> Option<String> {
     None

@@ -7,12 +7,13 @@
 //! * [`removals`]: a removal leaves a majority that is up.
 //! * [`users`]: nodes that do not know the users yet.
 //!
-//! [`real_syncs`] alone uses processes and the real disk, which the other tests and the simulation replace.
+//! [`real_syncs`] and [`hanging_disk`] alone use processes and the real disk, which the other tests and the simulation replace.
 
 mod corruption;
 mod damaged_files;
 mod failures;
 mod full_disk;
+mod hanging_disk;
 mod harness;
 mod real_syncs;
 mod removals;

@@ -30,19 +30,25 @@ pub struct SyncSpy {
     dir: PathBuf,
 }
 
+/// Compiles a source file of this folder to a library for `LD_PRELOAD`, in a new directory. `None` if the test is skipped.
+pub fn compile_library(source: &str, library: &Path) -> Option<()> {
+    if !needs::linux("LD_PRELOAD and /proc") {
+        return None;
+    }
+    let mut compiler = Command::new(needs::tool(&needs::CC)?);
+    fs::create_dir(library.parent().unwrap()).unwrap();
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/cluster");
+    compiler.args(["-shared", "-fPIC", "-o"]);
+    let output = compiler.arg(library).arg(folder.join(source)).output();
+    let output = output.unwrap();
+    assert!(output.status.success(), "{output:?}");
+    Some(())
+}
+
 impl SyncSpy {
     /// Compiles the library into a new directory. `None` if the test is skipped.
     pub fn build(dir: PathBuf) -> Option<SyncSpy> {
-        if !needs::linux("LD_PRELOAD and /proc") {
-            return None;
-        }
-        let mut compiler = Command::new(needs::tool(&needs::CC)?);
-        fs::create_dir(&dir).unwrap();
-        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/cluster/sync_spy.c");
-        compiler.args(["-shared", "-fPIC", "-o"]);
-        let output = compiler.arg(dir.join(LIBRARY)).arg(source).output();
-        let output = output.unwrap();
-        assert!(output.status.success(), "{output:?}");
+        compile_library("sync_spy.c", &dir.join(LIBRARY))?;
         Some(SyncSpy { dir })
     }
 
