@@ -40,7 +40,7 @@ use crate::{
         repair::{ConsistencyCheck, ReportedLosses, StateDamage, marks::RepairMarks},
         resources::NodeResources,
         shard::{SYSTEM, Shard},
-        snapshot::sender::{TransferResources, WINDOW_CHUNKS},
+        snapshot::{sender::TransferResources, window::WINDOW_CHUNKS_MAX},
         status::StatusCell,
     },
     raft::{Raft, RaftConfig},
@@ -57,7 +57,7 @@ const REQUESTS: usize = 1_024;
 
 /// Maximum number of queued jobs for the applier: one batch of entries, a window of snapshot chunks, and some
 /// smaller jobs.
-const APPLIER_JOBS: usize = WINDOW_CHUNKS + 8;
+const APPLIER_JOBS: usize = WINDOW_CHUNKS_MAX + 8;
 
 /// Maximum number of queued completions for a replica, which is more than all stages can produce at a time.
 const COMPLETIONS: usize = 64;

@@ -12,14 +12,14 @@ use crate::{
         rare,
         task::{Sender, channel},
     },
-    node::snapshot::sender::OutgoingSnapshot,
+    node::snapshot::{sender::OutgoingSnapshot, window::WINDOW_CHUNKS_MAX},
     rpc::{SnapshotAck, SnapshotWord},
     types::{Index, LogPosition, NodeId, Term},
 };
 
 /// Maximum number of acknowledgements that wait for the sending task. Each includes the earlier ones, except for
 /// requests to repeat a chunk. Dropping one has the same effect as losing it.
-const ACKS: usize = 64;
+const ACKS: usize = 2 * WINDOW_CHUNKS_MAX;
 
 /// The pause after a transfer that failed before the receiver accepted a chunk. Doubles with every failure.
 const PAUSE_MIN: Duration = Duration::from_millis(50);

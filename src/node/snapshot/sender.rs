@@ -18,7 +18,6 @@
 //! Raft then requests another one, which continues where this one ended.
 
 use std::{
-    collections::VecDeque,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -26,6 +25,7 @@ use std::{
     time::Duration,
 };
 
+use super::window::Window;
 use crate::{
     env::{
         rare,
@@ -42,15 +42,8 @@ use crate::{
     types::{LogPosition, NodeId, Revision, Term},
 };
 
-/// Maximum number of unacknowledged chunks. It hides the round trip, and does not exceed the receiver's queue
-/// (`replica/open`).
-pub(crate) const WINDOW_CHUNKS: usize = 16;
-
-/// Maximum size of the unacknowledged chunks in bytes. A single larger chunk is allowed.
-const WINDOW_BYTES: usize = 4 << 20;
-
-/// The time without an acknowledgement after which the first unacknowledged chunk is sent again. Doubles while
-/// there is no reply.
+/// The shortest time without an acknowledgement after which chunks are sent again. The time is two round trips, and doubles
+/// while there is no reply.
 const PATIENCE_MIN: Duration = Duration::from_millis(100);
 
 /// The longest time between two retransmissions.
@@ -103,12 +96,9 @@ struct ActiveTransfer {
     resumed: bool,
     /// The revision after which the transfer begins; 0 if it contains the whole state.
     since: Revision,
-    /// The unacknowledged chunks, in order.
-    window: VecDeque<SnapshotChunk>,
+    window: Window,
     /// The number of the next chunk.
     next: u32,
-    /// The first chunk of the last retransmission that the receiver requested.
-    repeated: Option<u32>,
     patience: Duration,
     /// The time of the last progress, in microseconds of the node's clock.
     progress_us: u64,
@@ -152,13 +142,12 @@ impl ActiveTransfer {
         ActiveTransfer {
             progress_us: resources.pace.clock.now_us(),
             leads_until_bytes: resources.applied_bytes.load(Relaxed),
+            window: Window::new(resources.chunk_bytes),
             outgoing,
             resources,
             resumed: false,
             since: 0,
-            window: VecDeque::new(),
             next: 0,
-            repeated: None,
             patience: PATIENCE_MIN,
         }
     }
@@ -168,16 +157,16 @@ impl ActiveTransfer {
             return Ok(ended);
         }
         loop {
-            while self.has_room() && !snapshot.is_at_end() {
+            while self.window.has_room() && !snapshot.is_at_end() {
                 if self.next > 0 && rare::buggify("give a snapshot up") {
                     return Ok(Ended(false));
                 }
+                self.send_next(snapshot).await?;
                 while let Ok(ack) = self.outgoing.acks.try_recv() {
                     if let Some(ended) = self.react(ack.word) {
                         return Ok(ended);
                     }
                 }
-                self.send_next(snapshot).await?;
             }
             if let Some(ended) = self.wait().await {
                 return Ok(ended);
@@ -222,13 +211,13 @@ impl ActiveTransfer {
         }
     }
 
-    /// Waits for a reply. Without one, sends the first unacknowledged chunk again.
+    /// Waits for a reply. Without one, sends chunks again.
     async fn wait(&mut self) -> Option<Ended> {
         match self.hear().await {
             Ok(Some(word)) => self.react(word),
             Ok(None) => {
-                if let Some(chunk) = self.window.front() {
-                    self.send(PeerBody::SnapshotChunk(chunk.clone()));
+                for chunk in self.window.probes() {
+                    self.send(PeerBody::SnapshotChunk(chunk));
                 }
                 None
             }
@@ -257,10 +246,16 @@ impl ActiveTransfer {
     fn react(&mut self, word: SnapshotWord) -> Option<Ended> {
         match word {
             SnapshotWord::Next { sequence, missing } => {
-                self.acknowledged(sequence);
+                let now_us = self.resources.pace.clock.now_us();
+                if self.window.acknowledge(sequence, now_us) {
+                    self.made_progress();
+                }
                 if missing {
                     rare::probe("a snapshot chunk was lost");
-                    self.repeat_from(sequence);
+                    self.window.report_missing(sequence);
+                }
+                while let Some(chunk) = self.window.next_repetition() {
+                    self.send(PeerBody::SnapshotChunk(chunk));
                 }
                 None
             }
@@ -271,34 +266,9 @@ impl ActiveTransfer {
         }
     }
 
-    fn acknowledged(&mut self, sequence: u32) {
-        while self.window.front().is_some_and(|c| c.sequence < sequence) {
-            self.window.pop_front();
-            self.made_progress();
-        }
-    }
-
-    /// Sends all unacknowledged chunks again, once. The receiver reports the missing chunk for every later one
-    /// that arrives.
-    fn repeat_from(&mut self, sequence: u32) {
-        let is_first = self.window.front().is_some_and(|c| c.sequence == sequence);
-        if is_first && self.repeated.replace(sequence) != Some(sequence) {
-            for chunk in &self.window {
-                self.send(PeerBody::SnapshotChunk(chunk.clone()));
-            }
-        }
-    }
-
     fn made_progress(&mut self) {
-        self.patience = PATIENCE_MIN;
+        self.patience = (2 * self.window.round_trip()).clamp(PATIENCE_MIN, PATIENCE_MAX);
         self.progress_us = self.resources.pace.clock.now_us();
-    }
-
-    fn has_room(&self) -> bool {
-        let (chunks, bytes) = (self.window.len(), self.resources.chunk_bytes);
-        chunks == 0
-            || (chunks < rare::bound("chunks in flight", WINDOW_CHUNKS, 2)
-                && (chunks + 1) * bytes <= WINDOW_BYTES)
     }
 
     /// Sends the next chunk as soon as the load and the rate limit allow it.
@@ -318,7 +288,7 @@ impl ActiveTransfer {
             sequence: chunk.sequence,
         });
         self.send(PeerBody::SnapshotChunk(chunk.clone()));
-        self.window.push_back(chunk);
+        self.window.push(chunk, self.resources.pace.clock.now_us());
         Ok(())
     }
 

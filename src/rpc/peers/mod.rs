@@ -93,12 +93,12 @@ struct QueueLimits {
 }
 
 /// Returns the queue limits of a lane. Urgent frames have about a hundred bytes, and old ones are useless. The
-/// snapshot lane needs no more than the window of a transfer.
+/// snapshot lane needs no more than the windows of its transfers, which follow what the stream delivers.
 const fn queue_limits(lane: Lane) -> QueueLimits {
     let (frames, bytes) = match lane {
         Lane::Urgent => (4_096, 1 << 20),
         Lane::Bulk => (4_096, 64 << 20),
-        Lane::Snapshot => (64, 8 << 20),
+        Lane::Snapshot => (1_024, 8 << 20),
     };
     QueueLimits { frames, bytes }
 }

@@ -5,7 +5,7 @@ use crate::{
         Clock, Disk, MemDisk,
         task::{block_on, yield_now},
     },
-    node::{replica::inputs::StageCompletion, snapshot::sender},
+    node::{replica::inputs::StageCompletion, snapshot::window::WINDOW_CHUNKS_MIN},
     rpc::{PeerBody, SnapshotWord},
 };
 
@@ -206,7 +206,7 @@ fn a_transfer_keeps_to_its_rate_and_its_window() {
             silent.sent += silent.wire.take().len();
             yield_now().await;
         }
-        assert_eq!(silent.sent, sender::WINDOW_CHUNKS);
+        assert_eq!(silent.sent, WINDOW_CHUNKS_MIN);
     });
 }
 
@@ -218,7 +218,7 @@ fn a_transfer_gives_way_to_clients_only_while_it_outruns_their_writes() {
             let mut receiving = Receiving::new(MemDisk::new()).await;
             let transfer = Transfer::begin(&source, 1, 1);
             let (mut sent, mut most_in_a_turn) = (0, 0);
-            while sent < sender::WINDOW_CHUNKS {
+            while sent < WINDOW_CHUNKS_MIN {
                 let before = sent;
                 for body in transfer.wire.take() {
                     if matches!(body, PeerBody::SnapshotChunk(_)) {
