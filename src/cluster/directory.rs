@@ -1,6 +1,11 @@
 //! The view of the cluster that a node shares with its connections, while it changes.
 
-use std::{collections::BTreeMap, sync::Arc};
+mod dismissal;
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::AtomicBool},
+};
 
 use parking_lot::Mutex;
 
@@ -34,6 +39,8 @@ struct SharedView {
     warnings: LogLimit,
     /// True if this node is an initial member.
     is_initial: bool,
+    /// True while no other member votes.
+    is_sole_voter: AtomicBool,
     /// The number that this process has drawn.
     process: Option<u64>,
     processes: Mutex<AcceptedProcesses>,
@@ -72,6 +79,7 @@ impl Directory {
                 process,
                 processes: Mutex::default(),
                 former_dirs: Mutex::default(),
+                is_sole_voter: AtomicBool::new(false),
                 reports: watch::Sender::new(IdentityReports::default()),
                 clock,
             }),
@@ -377,18 +385,6 @@ impl Directory {
     /// Returns true if a member permanently rejects this node.
     pub fn is_rejected(&self) -> bool {
         !self.shared.view.borrow().rejections.is_empty()
-    }
-
-    /// Returns the reason for which a majority of the members permanently rejects this node, or `None`.
-    pub fn dismissal(&self) -> Option<String> {
-        self.shared.view.borrow().dismissal()
-    }
-
-    /// Waits until a majority of the members permanently rejects this node.
-    pub async fn dismissed(&self) {
-        let mut view = self.watch();
-        let dismissed = view.wait_for(|view| view.dismissal().is_some()).await;
-        assert!(dismissed.is_ok(), "this directory holds the sender");
     }
 
     /// Waits until there is a report of one kind, and returns it.

@@ -153,7 +153,14 @@ impl ClusterView {
     /// Returns the reasons for which a majority of the other members permanently rejects this node. A member alone does
     /// not suffice: its address may have passed to someone else, whose reason is among them. If the others have been replaced since this node has
     /// received their list, a majority in a newer learned list counts.
-    pub(super) fn dismissal(&self) -> Option<String> {
+    ///
+    /// If this node `is_sole_voter`, the others in its own list are learners. They decide nothing without it, so they alone do
+    /// not suffice either.
+    pub(super) fn dismissal(&self, is_sole_voter: bool) -> Option<String> {
+        let is_listed = |id: &NodeId| self.newest().get(*id).is_some();
+        if is_sole_voter && self.rejections.keys().all(is_listed) {
+            return None;
+        }
         let rejects = |member: &&Member| self.rejections.contains_key(&member.id);
         let is_majority = |members: &Members| {
             let others = members.iter().filter(|member| member.id != self.node);

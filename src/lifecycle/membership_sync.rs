@@ -397,6 +397,8 @@ fn update(agreed: &Roster, pending: &Roster, directory: &Directory) {
         directory.set_agreed(&agreed.members);
     }
     directory.set_pending(unapplied(agreed, pending));
+    let latest = std::cmp::max_by_key(pending, agreed, |roster| roster.since);
+    directory.set_voters([&agreed.membership, &latest.membership]);
 }
 
 /// Returns the members of the last list in the log; none if that list is applied.

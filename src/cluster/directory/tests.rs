@@ -165,7 +165,7 @@ fn a_member_is_tried_at_its_announced_listed_and_configured_urls() {
 
 #[test]
 fn a_majority_of_the_other_members_dismisses_a_node() {
-    let is_dismissed = |view: &ClusterView| view.dismissal().is_some();
+    let is_dismissed = |view: &ClusterView| view.dismissal(false).is_some();
     for (count, needed) in [(2, 1), (3, 2), (4, 2), (5, 3), (7, 4)] {
         let directory = directory(1, count);
         for by in 2..2 + needed {
