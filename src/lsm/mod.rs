@@ -97,6 +97,8 @@ pub use error::LsmError;
 pub use iter::KeyFilter;
 pub use iter::{DbSnapshot, Entries, OwnedEntry, Range, VersionedValue, prefix_bounds};
 pub use key_version::{KeyVersion, SEQ_MAX, Seq, VALUE_HEAD_BYTES, ValuePart};
+#[doc(hidden)]
+pub use manifest::rewind;
 pub use options::Options;
 pub use restore::Restore;
 #[doc(hidden)]

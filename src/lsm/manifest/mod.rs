@@ -40,11 +40,13 @@ mod edit;
 mod frame;
 mod log;
 mod recovery;
+mod rewind;
 
 pub(crate) use catalog::Catalog;
 pub(crate) use edit::Edit;
 pub(crate) use log::Manifest;
 pub(crate) use recovery::read;
+pub use rewind::rewind;
 
 #[cfg(test)]
 mod tests;

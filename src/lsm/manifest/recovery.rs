@@ -14,14 +14,27 @@ use crate::{
 
 /// Reads the manifest at `path`. Returns the catalog and the epoch.
 pub(crate) async fn read(disk: &dyn Disk, path: &str) -> Result<(Catalog, u64)> {
+    replay(&load(disk, path).await?, path)
+}
+
+/// Returns the bytes of the manifest at `path`.
+pub(super) async fn load(disk: &dyn Disk, path: &str) -> Result<Bytes> {
     let file = disk.open(path).await?;
     let length = file.length().await?;
-    let bytes = read_past_bad_sectors(file.as_ref(), 0, length as usize).await?;
-    replay(&bytes, path)
+    Ok(read_past_bad_sectors(file.as_ref(), 0, length as usize).await?)
 }
 
 /// Applies the edits in a manifest's bytes.
 pub(super) fn replay(file: &Bytes, path: &str) -> Result<(Catalog, u64)> {
+    replay_visiting(file, path, |_| {})
+}
+
+/// Applies the edits in a manifest's bytes, and shows the catalog after each frame to `visit`.
+pub(super) fn replay_visiting(
+    file: &Bytes,
+    path: &str,
+    mut visit: impl FnMut(&Catalog),
+) -> Result<(Catalog, u64)> {
     let epoch = frame::header(file).map_err(|bad| match bad {
         BadHeader::Corrupt(error) => LsmError::decode(path, 0, error),
         BadHeader::Version(found) => LsmError::Version {
@@ -36,6 +49,7 @@ pub(super) fn replay(file: &Bytes, path: &str) -> Result<(Catalog, u64)> {
         match frame::frame(file, epoch, at) {
             Ok(frame) => {
                 apply(&mut catalog, path, at, frame.payload)?;
+                visit(&catalog);
                 at = frame.end;
             }
             // The first frame was durable before the file was renamed.

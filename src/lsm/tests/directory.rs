@@ -195,3 +195,38 @@ fn replaced_tables_stay_until_the_edit_is_durable() {
         }
     });
 }
+
+#[test]
+fn a_manifest_that_is_ahead_of_its_tables_is_rewound_only_with_consent() {
+    block_on(async {
+        for is_absent in [true, false] {
+            let (disk, model) = sample().await;
+            let db = open(&disk).await.expect("a database");
+            let mut batch = Batch::new();
+            batch.put(b"later", 2, b"value");
+            db.write(&batch);
+            db.freeze(metadata(2)).await.expect("a freeze");
+            db.settle().await.expect("a flush");
+            let disk = disk.restart();
+            let rewound = async |consents: bool| {
+                let can_continue = |found: &bytes::Bytes| consents && *found == metadata(1);
+                let rewound = rewind(Arc::new(disk.clone()), "db", can_continue).await;
+                rewound.expect("the disk works")
+            };
+            assert!(!rewound(true).await, "all tables are there");
+
+            let newest = "db/000000000002.table";
+            match is_absent {
+                true => disk.remove(newest).await.expect("a removal"),
+                false => disk.truncate_file(newest, 10),
+            }
+            let manifest = disk.contents("db/manifest");
+            assert!(!rewound(false).await);
+            assert_eq!(disk.contents("db/manifest"), manifest);
+            assert!(rewound(true).await);
+            let db = open(&disk.restart()).await.expect("a database");
+            assert_eq!(db.metadata(), metadata(1));
+            assert_agrees(&db, &model, 2).await;
+        }
+    });
+}

@@ -9,7 +9,7 @@ use crate::{
     env::Disk,
     kv::write_batch::KeyWriter,
     lease::leases::Lessor,
-    lsm::{Db, LsmError},
+    lsm::{self, Db, LsmError},
     read::publisher::ViewPublisher,
     sharding::LocalShards,
     snapshot::install::SnapshotReceiver,
@@ -19,7 +19,7 @@ use crate::{
         engine_options::{options, use_formats},
         resources::MemoryShare,
     },
-    types::{Revision, ShardId},
+    types::{Index, Revision, ShardId},
 };
 
 impl Machine {
@@ -43,6 +43,16 @@ impl Machine {
         resources: MachineResources,
     ) -> Result<Machine, MachineError> {
         Machine::open_bounded(disk, dir, limits, resources, Bounds::new()).await
+    }
+
+    /// Takes the files in `dir` back to their last complete state, if the newest one lacks tables and a log that begins after the
+    /// entry `base` can continue it. Returns true then. A copy of a running node needs that.
+    #[doc(hidden)]
+    pub async fn rewind(disk: Arc<dyn Disk>, dir: &str, base: Index) -> Result<bool, MachineError> {
+        let reaches_log = |metadata: &bytes::Bytes| {
+            State::decode(metadata.clone()).is_ok_and(|state| state.applied.index >= base)
+        };
+        Ok(lsm::rewind(disk, dir, reaches_log).await?)
     }
 
     /// Returns the machine that was opened in `dir`, unless it has the state of another shard. A misdirected write can put one

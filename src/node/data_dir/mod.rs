@@ -89,11 +89,33 @@ pub(super) async fn open(
     let opened = LogStore::open_for(Some(config.node), disk.clone(), LOG_DIR, segment_bytes);
     let (mut store, mut logs) = opened.await?;
     replicas::recover(disk, &present, &mut store, &mut logs).await?;
+    rewind_states(disk, &logs).await?;
     marks::convert_fence(disk, logs.keys().copied(), wall_ms).await?;
     if claim == Claim::Fresh {
         identity::confirm(disk.as_ref()).await?;
     }
     Ok((store, logs))
+}
+
+/// Takes back each state machine whose newest tables are missing, as in a copy of a running node, if its log has their entries.
+async fn rewind_states(
+    disk: &Arc<dyn Disk>,
+    logs: &BTreeMap<ShardId, Restored>,
+) -> Result<(), StartError> {
+    for (&shard, log) in logs {
+        if log.damaged {
+            continue;
+        }
+        let dir = shard_dir(shard);
+        let rewound = Machine::rewind(disk.clone(), &dir, log.base.at.index).await;
+        if rewound.map_err(|error| StartError::Machine { shard, error })? {
+            tracing::warn!(
+                "the newest tables in `{dir}` are missing or incomplete, so their entries are applied again; unless this is \
+                 a copy of a running node, suspect the disk"
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Checks that a node has the whole data of its cluster, so that it can continue alone.
