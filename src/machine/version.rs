@@ -20,8 +20,8 @@ use crate::cluster::{Member, Members};
 /// what the later versions introduced.
 ///
 /// Versions up to 5 are released, and so frozen: nodes of release 0.4 apply the same log. A new command, a new stored format
-/// or a changed outcome needs version 6.
-pub const VERSION: u32 = 5;
+/// or a changed outcome belongs to version 6.
+pub const VERSION: u32 = 6;
 
 /// The cluster versions from which on features exist.
 #[doc(hidden)]
@@ -80,6 +80,8 @@ pub mod since {
     pub const REPEATED_VALUES: u32 = 5;
     /// The hash chain takes a long entry in several lanes.
     pub const HASH_LANES: u32 = 5;
+    /// The record of the log's durable end has a name that is copied before the segments. Earlier releases refuse that name.
+    pub const LEADING_LOG_END: u32 = 6;
 }
 
 /// Returns the newest cluster version that these members permit.

@@ -12,8 +12,16 @@
 //! The record is written after the sync that it describes, so it is a lower bound whenever it is read. One that is late, torn
 //! or missing only proves less. It therefore needs neither a sync of its own nor a second copy.
 //!
-//! The file has the name of a spare for the last possible segment, which no log reaches. Releases that do not keep the record up to date delete
-//! it as an unused spare, so it needs no new cluster version.
+//! The file has one of two names:
+//!
+//! | name | purpose |
+//! |---|---|
+//! | `000000003ffffffe.spare` | that of a spare which no log reaches. A release without the record deletes it, and 0.4 knows no other |
+//! | `0000000000000000.end` | it sorts before all segments, by bytes and in any locale. The log keeps it once it has it |
+//!
+//! A tool that copies a log in the order of its names, while it is written, reads a record with the second name before the
+//! segments. So that record is a lower bound in the copy as well. No name helps in another order: a segment that was copied before
+//! the record equals one that has lost its last writes.
 
 use std::{io::ErrorKind, sync::Arc};
 
@@ -30,6 +38,9 @@ use crate::{
 /// The violated rule of a log that does not reach the record.
 const SHORTENED: &str =
     "the log had been durable beyond this place, and its end is missing or damaged";
+
+/// The name of the file that sorts before the segments.
+pub(super) const LEADING_NAME: &str = "0000000000000000.end";
 
 /// The greatest length of a record.
 const BYTES_MAX: usize = 16 << 10;
@@ -56,19 +67,21 @@ pub(super) struct DurableEndFile {
     disk: Arc<dyn Disk>,
     dir: String,
     file: Option<Arc<dyn File>>,
+    /// True if the file is to get the leading name.
+    leads: bool,
     /// The note that the opening has found; empty if there was none.
     pub found_note: Bytes,
 }
 
-/// Returns the name of the file in the log's directory.
-pub(super) fn file_name() -> String {
+/// Returns the name of the file that sorts after the segments.
+pub(super) fn trailing_name() -> String {
     spare_name(SegmentId(SEQUENCE_MAX))
 }
 
 impl DurableEnd {
-    /// Reads the record in `dir`, whose file exists. `None` if it is not intact.
-    pub async fn read(disk: &dyn Disk, dir: &str) -> DiskResult<Option<DurableEnd>> {
-        let file = disk.open(&format!("{dir}/{}", file_name())).await?;
+    /// Reads the record in a file. `None` if it is not intact.
+    pub async fn read(disk: &dyn Disk, path: &str) -> DiskResult<Option<DurableEnd>> {
+        let file = disk.open(path).await?;
         let bytes = read_past_bad_sectors(file.as_ref(), 0, BYTES_MAX).await?;
         Ok(DurableEnd::decode(Decoder::new(bytes.clone()))
             .ok()
@@ -128,6 +141,7 @@ impl DurableEndFile {
             disk,
             dir: dir.to_owned(),
             file: None,
+            leads: false,
             found_note: Bytes::new(),
         }
     }
@@ -136,17 +150,38 @@ impl DurableEndFile {
         if let Some(file) = &self.file {
             return Ok(file.clone());
         }
-        let path = format!("{}/{}", self.dir, file_name());
+        let leading = format!("{}/{LEADING_NAME}", self.dir);
+        let file = match self.disk.open(&leading).await {
+            Err(error) if error.kind == ErrorKind::NotFound => self.open_trailing(&leading).await?,
+            opened => opened?,
+        };
+        Ok(self.file.insert(file).clone())
+    }
+
+    /// Opens or creates the file with the trailing name, and renames it to `leading` if that is due.
+    async fn open_trailing(&self, leading: &str) -> DiskResult<Arc<dyn File>> {
+        let path = format!("{}/{}", self.dir, trailing_name());
         let file = match self.disk.open(&path).await {
             Err(error) if error.kind == ErrorKind::NotFound => self.disk.create(&path).await?,
             opened => opened?,
         };
-        Ok(self.file.insert(file).clone())
+        if !self.leads {
+            return Ok(file);
+        }
+        self.disk.rename(&path, leading).await?;
+        self.disk.open(leading).await
     }
 }
 
 #[doc(hidden)]
 impl Wal {
+    /// Has the next record of the durable end sort before the segments, for good. Release 0.4 cannot open the log then.
+    pub fn put_end_first(&mut self) {
+        if !std::mem::replace(&mut self.end_file.leads, true) {
+            self.end_file.file = None;
+        }
+    }
+
     /// Records the position up to which the log is durable, so that an opening notices a log that ends before it. The record
     /// itself is durable only if it `syncs`. An error does not affect the log.
     pub async fn record_end(&mut self, note: Bytes, syncs: bool) -> Result<(), WalError> {

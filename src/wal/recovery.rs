@@ -64,8 +64,8 @@ pub(super) struct LogListing {
     pub useless: Vec<String>,
     /// The segments, ascending and without gaps.
     pub segments: Vec<SegmentId>,
-    /// True if the file for the durable end exists.
-    pub has_end: bool,
+    /// The file with the durable end, if there is one.
+    pub end_file: Option<String>,
 }
 
 /// The end of the valid records of a segment.
@@ -99,7 +99,7 @@ pub(super) async fn recover(
     let ids = segments.iter().map(|segment| segment.header.sequence);
     let valid = Vec::from_iter(ids.zip(ends.iter().copied()));
     let epoch = newest.unwrap_or_else(|| disk.first_epoch() - 1);
-    let recorded = listing.recorded_end(disk, dir).await?;
+    let recorded = listing.recorded_end(disk).await?;
     if let Some(end) = recorded.as_ref().filter(|_| !may_be_shortened) {
         end.check(dir, epoch, &valid)?;
     }
@@ -128,11 +128,11 @@ pub(super) async fn recover(
 
 impl LogListing {
     /// Returns the recorded end of the log, if there is one.
-    pub async fn recorded_end(&self, disk: &dyn Disk, dir: &str) -> DiskResult<Option<DurableEnd>> {
-        if !self.has_end {
-            return Ok(None);
+    pub async fn recorded_end(&self, disk: &dyn Disk) -> DiskResult<Option<DurableEnd>> {
+        match &self.end_file {
+            Some(path) => DurableEnd::read(disk, path).await,
+            None => Ok(None),
         }
-        DurableEnd::read(disk, dir).await
     }
 }
 
@@ -212,7 +212,11 @@ pub(super) async fn list(
         match SegmentId::from_name(&name) {
             Some(id) if id >= first => listing.segments.push(id),
             Some(_) => listing.useless.push(path),
-            None if name == durable_end::file_name() => listing.has_end = true,
+            None if name == durable_end::LEADING_NAME => listing.end_file = Some(path),
+            // Beside the leading name, which is listed first, it is a spare.
+            None if name == durable_end::trailing_name() && listing.end_file.is_none() => {
+                listing.end_file = Some(path);
+            }
             None if is_spare(&name) => listing.useless.push(path),
             None => return Err(WalError::Foreign { file: path }),
         }

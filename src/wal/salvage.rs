@@ -66,7 +66,7 @@ impl Salvage {
         let gone = || corrupt(dir, 0, what);
         let recorded = list(disk, dir, SegmentId(0))
             .await?
-            .recorded_end(disk, dir)
+            .recorded_end(disk)
             .await?;
         let is_shortened = recorded.is_some_and(|end| end.check(dir, epoch, &ends).is_err());
         survey.split(ends, epoch, is_shortened).ok_or_else(gone)

@@ -189,3 +189,29 @@ fn after_a_dropped_commit_the_log_refuses_writes() {
         assert!(error.to_string().contains("abandoned"), "{error}");
     });
 }
+
+#[test]
+fn the_durable_end_counts_under_both_names_and_keeps_the_leading_one() {
+    block_on(async {
+        let mut disk = MemDisk::new();
+        for (goes_first, is_first) in [(false, false), (true, true), (false, true)] {
+            let (mut wal, _) = open(&disk).await.unwrap();
+            wal.record_end(bytes::Bytes::new(), false).await.unwrap();
+            if goes_first {
+                wal.put_end_first();
+            }
+            batch(&mut wal, &["last"]).await.unwrap();
+            wal.record_end(bytes::Bytes::new(), true).await.unwrap();
+            wal.close().await;
+            disk = disk.restart();
+            let mut names = disk.list("a/log").await.unwrap();
+            assert_eq!(names[0].ends_with(".end"), is_first, "{names:?}");
+            names.retain(|name| !name.ends_with(".wal"));
+            assert_eq!(names.len(), 1, "{names:?}");
+
+            let (shortened, file) = (disk.restart(), path(wal.segment().0));
+            shortened.truncate_file(&file, end_of(&shortened, &file) - 8);
+            assert!(open(&shortened).await.err().unwrap().is_shortened());
+        }
+    });
+}

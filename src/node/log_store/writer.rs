@@ -32,7 +32,7 @@ use crate::{
         rare,
         task::{Receiver, Sender, oneshot, select},
     },
-    machine::SHARDS_MAX,
+    machine::{Reader, SHARDS_MAX, since},
     node::{
         Event, Failure, LOG_DIR, LogStore, LogStoreError,
         log_store::reopen::LogReopener,
@@ -57,6 +57,9 @@ const PROOF_DELAY: Duration = Duration::from_millis(70);
 
 /// The time after which a busy log records its durable end again, in microseconds.
 const RECORD_INTERVAL_US: u64 = 100_000;
+
+/// The interval at which an idle writer checks the cluster version, which rises only after its entry is written.
+const VERSION_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A job for the log writer.
 pub(crate) enum WriterJob {
@@ -106,6 +109,8 @@ pub(crate) struct Writer {
     written_bytes: u64,
     /// The time from which on the durable end is recorded after a batch.
     record_us: u64,
+    /// The state of the system group, until its cluster version lets the record of the durable end precede the segments.
+    system: Option<Reader>,
     /// True from a start with an incomplete log until the logs of all replicas are restored.
     awaits_repair: bool,
     /// The sender of [`WriterJob::Close`], once that has arrived.
@@ -115,9 +120,10 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    /// Creates the writer of a node, without replicas.
+    /// Creates the writer of a node, without replicas. Panics unless the node has opened its system group.
     pub(crate) fn new(node: &NodeResources, store: LogStore, jobs: Receiver<WriterJob>) -> Self {
         let limits = &node.config.limits;
+        let system = node.system.get().expect("the system group is open");
         Writer {
             store,
             jobs,
@@ -125,6 +131,7 @@ impl Writer {
             recent_segments: recent_segments(limits),
             written_bytes: 0,
             record_us: 0,
+            system: Some(system.reader.clone()),
             awaits_repair: false,
             closing: None,
             failure: node.failure.clone(),
@@ -184,7 +191,27 @@ impl Writer {
                 () = self.reopener.clock.sleep(PROOF_DELAY) => self.prove().await?,
             }
         }
+        while self.system.is_some() {
+            select! {
+                biased;
+                job = self.jobs.recv() => return Ok(job),
+                () = self.reopener.clock.sleep(VERSION_INTERVAL) => {}
+            }
+            if self.follow_version() {
+                self.record_end().await;
+            }
+        }
         Ok(self.jobs.recv().await)
+    }
+
+    /// Has the record of the durable end precede the segments if the cluster version permits it. Returns true then.
+    fn follow_version(&mut self) -> bool {
+        let permits = |system: &mut Reader| system.cluster_version() >= since::LEADING_LOG_END;
+        self.system.take_if(permits);
+        if self.system.is_none() {
+            self.store.wal.put_end_first();
+        }
+        self.system.is_none()
     }
 
     /// Commits a proof for all batches, as soon as there is space for it.
@@ -200,6 +227,7 @@ impl Writer {
     /// Records the durable end of the log; durably if the node stops. After an error the earlier record stands.
     async fn record_end(&mut self) {
         self.record_us = self.reopener.clock.now_us() + RECORD_INTERVAL_US;
+        self.follow_version();
         let replicas = self.replicas.iter();
         let applied = replicas.map(|(shard, link)| (*shard, *link.applied.lock()));
         if let Err(error) = self.store.record_end(applied, self.closing.is_some()).await {

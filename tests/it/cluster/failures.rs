@@ -243,7 +243,9 @@ async fn an_unsuitable_survivor_is_rejected_and_not_changed() {
     let (limits, clock) = (Limits::test_min(), Clock::system());
     // A damaged log, which a regular start would repair.
     let damaged = cluster.disks[&NodeId(3)].restart();
-    let log = format!("log/{}", damaged.list("log").await.unwrap()[0]);
+    let names = damaged.list("log").await.unwrap();
+    let segment = names.iter().find(|name| name.ends_with(".wal"));
+    let log = format!("log/{}", segment.unwrap());
     damaged.flip_bit(&log, 300);
     let before = all_files(&damaged).await;
     let refused = node::force_new_cluster(Arc::new(damaged.clone()), &limits, &clock, false).await;

@@ -12,7 +12,7 @@ use super::{Caller, b64, eventually, value_at};
 use crate::support::{Cluster, introduced};
 
 /// Returns a cluster whose nodes all have the value "old".
-async fn filled(name: &str, size: usize, arguments: &[&str]) -> Cluster {
+pub(super) async fn filled(name: &str, size: usize, arguments: &[&str]) -> Cluster {
     let cluster = Cluster::start_with(name, size, arguments);
     introduced(&cluster).await;
     let node = Caller::of(&cluster, 0).await.ready().await;
@@ -23,7 +23,7 @@ async fn filled(name: &str, size: usize, arguments: &[&str]) -> Cluster {
     cluster
 }
 
-async fn stop(cluster: &mut Cluster, at: usize) {
+pub(super) async fn stop(cluster: &mut Cluster, at: usize) {
     cluster.signal(at, "-TERM");
     assert_eq!(cluster.ended(at).await, Some(0));
 }
@@ -45,7 +45,7 @@ fn remove_segments_from(cluster: &Cluster, at: usize, text: &str) {
 }
 
 /// Flips a bit of a text in the log. Returns its segment, with the new contents.
-pub fn damage_log(data_dir: &Path, text: &[u8]) -> (PathBuf, Vec<u8>) {
+pub(super) fn damage_log(data_dir: &Path, text: &[u8]) -> (PathBuf, Vec<u8>) {
     for file in fs::read_dir(data_dir.join("log")).unwrap() {
         let path = file.unwrap().path();
         let mut bytes = fs::read(&path).unwrap();

@@ -4,6 +4,8 @@
 //! * [`access`]: access is denied by default.
 //! * [`answers`]: an answer is complete and true.
 //! * [`copies`]: a copy of a data directory loses no write of the original.
+//! * [`live_copies`]: a node starts on a copy that was made while it ran.
+//! * [`foreign_files`]: the files of others are left alone, and the log may be elsewhere.
 //! * [`health`]: commands, metrics, alerts and the console agree on what is wrong.
 //! * [`timeline`]: nodes remember their events.
 //! * [`identity`]: a lost disk, file or majority leads to no second cluster and no silent loss.
@@ -17,8 +19,10 @@ mod access;
 mod answers;
 mod copies;
 mod events;
+mod foreign_files;
 mod health;
 mod identity;
+mod live_copies;
 mod old_state;
 mod rebuild;
 mod reconciliation;

@@ -115,7 +115,7 @@ async fn a_node_whose_writes_a_majority_has_lost_sets_its_data_aside_and_raises_
     for file in fs::read_dir(cluster.data_dir(1).join("log")).unwrap() {
         let path = file.unwrap().path();
         // Without the record of its durable end, the node cannot notice the loss.
-        if path.extension().is_some_and(|it| it == "spare") {
+        if path.extension().is_some_and(|it| it != "wal") {
             fs::remove_file(path).unwrap();
             continue;
         }

@@ -82,10 +82,10 @@ impl Platter {
         }
     }
 
-    /// Inverts the `nth` of the sectors that were synced last, in the last file with `prefix` that has any and is no spare.
+    /// Inverts the `nth` of the sectors that were synced last, in the last segment with `prefix` that has any.
     pub fn invert_latest(&mut self, prefix: &str, nth: usize) {
         let files = self.durable_files(prefix).into_iter().rev();
-        for (path, number) in files.filter(|(path, _)| !path.ends_with(".spare")) {
+        for (path, number) in files.filter(|(path, _)| path.ends_with(".wal")) {
             let latest = self.inode(number).previous().map(|(sector, _)| sector);
             let latest = BTreeSet::from_iter(latest);
             if let Some(sector) = latest.iter().rev().take(nth + 1).next_back() {

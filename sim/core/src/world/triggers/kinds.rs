@@ -38,6 +38,7 @@ pub(in crate::world) fn events_of_replica(event: &Event<'_>) -> [Option<NodeEven
 pub(in crate::world) fn events_of_disk(event: DiskEvent, path: &str) -> [Option<NodeEvent>; 2] {
     let is_spare = path.ends_with(".spare");
     let is_log = path.starts_with("log/");
+    let is_segment = is_log && path.ends_with(".wal");
     let is_table = path.ends_with(".table");
     let is_manifest = path.ends_with("/manifest");
     let of = |cases: [(bool, NodeEvent); 3]| {
@@ -65,7 +66,7 @@ pub(in crate::world) fn events_of_disk(event: DiskEvent, path: &str) -> [Option<
         }
         DiskEvent::Created => {
             let special = [
-                (is_log && !is_spare, NodeEvent::SegmentMade),
+                (is_segment, NodeEvent::SegmentMade),
                 (is_table, NodeEvent::TableMade),
                 never,
             ];
@@ -81,7 +82,7 @@ pub(in crate::world) fn events_of_disk(event: DiskEvent, path: &str) -> [Option<
         }
         DiskEvent::Removed => {
             let special = [
-                (is_log && !is_spare, NodeEvent::SegmentRemoved),
+                (is_segment, NodeEvent::SegmentRemoved),
                 (is_table, NodeEvent::TableRemoved),
                 never,
             ];
