@@ -114,8 +114,8 @@ pub trait Disk: Send + Sync + 'static {
     /// Returns the sorted names in a directory; those of directories end in `/`. The root is the empty path.
     async fn list(&self, dir: &str) -> DiskResult<Vec<String>>;
     /// Creates a hard link: a second, equal name of a file, which exists as long as it has a name. As with
-    /// [`Self::create`], the new name is durable after [`Self::sync_dir`] of its directory. Errors:
-    /// `AlreadyExists` if the name is taken.
+    /// [`Self::create`], the new name is durable after [`Self::sync_dir`] of its directory. Between two file systems
+    /// it is a durable copy. Errors: `AlreadyExists` if the name is taken.
     async fn link(&self, from: &str, to: &str) -> DiskResult<()>;
     /// Renames a file and replaces an existing file of that name.
     async fn rename(&self, from: &str, to: &str) -> DiskResult<()>;
@@ -128,11 +128,25 @@ pub trait Disk: Send + Sync + 'static {
     async fn space(&self) -> Option<DiskSpace> {
         None
     }
+    /// Returns the space for a directory on another file system than the root. `None` for any other one.
+    #[doc(hidden)]
+    async fn separate_space(&self, _dir: &str) -> Option<DiskSpace> {
+        None
+    }
     /// Returns the first epoch of a new log or manifest, from 1 to 2^48. It differs from those of removed ones, whose
     /// blocks a power loss may expose at the end of a new file, with valid checksums.
     #[doc(hidden)]
     fn first_epoch(&self) -> u64 {
         super::machine_rng().between(1, 1 << 48)
+    }
+}
+
+/// Returns the space for the files in a directory; `None` if it is unknown.
+#[doc(hidden)]
+pub async fn space_of(disk: &dyn Disk, dir: &str) -> Option<DiskSpace> {
+    match disk.separate_space(dir).await {
+        None => disk.space().await,
+        separate => separate,
     }
 }
 

@@ -60,7 +60,7 @@ pub use background::start_background_threads;
 pub use bad_sectors::read_past_bad_sectors;
 pub use blocking::{run_blocking, start_on_new_thread};
 pub use clock::{Clock, Timer};
-pub use disk::{Disk, DiskError, DiskResult, DiskSpace, File, PAGE_BYTES};
+pub use disk::{Disk, DiskError, DiskResult, DiskSpace, File, PAGE_BYTES, space_of};
 pub use entropy::machine_rng;
 pub use log_limit::{LogLimit, Suppressed};
 pub use log_output::{dropped_log_lines, end_log_output, log_output};

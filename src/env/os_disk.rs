@@ -7,6 +7,7 @@
 )]
 
 use std::{
+    collections::BTreeMap,
     fs,
     io::{self, ErrorKind},
     os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt},
@@ -15,17 +16,24 @@ use std::{
 };
 
 use async_trait::async_trait;
+use parking_lot::Mutex;
 use rustix::{fs::FlockOperation, io::Errno};
 
 use super::{
     Disk, DiskError, DiskResult, DiskSpace, File,
     disk::{check_dir, check_path},
     os_file::{OsFile, blocking},
-    platform,
+    platform, read_past_bad_sectors,
 };
 
 /// The file in the root whose lock marks the directory as in use. Hidden from `list`.
 const LOCK: &str = "LOCK";
+
+/// The suffix of a file that is being copied in the place of a hard link.
+const PARTIAL_COPY: &str = ".partial";
+
+/// The size of the pieces in which a file is copied, in bytes.
+const COPY_PIECE_BYTES: usize = 1 << 20;
 
 /// The files below one directory, which is locked for this process as long as the value exists.
 ///
@@ -41,6 +49,8 @@ pub struct OsDisk {
     root: PathBuf,
     /// Kept open for its lock.
     _lock: fs::File,
+    /// The linked directories in use, kept open for their locks. A copy of the root has the same links.
+    linked: Mutex<BTreeMap<PathBuf, fs::File>>,
 }
 
 impl OsDisk {
@@ -70,6 +80,7 @@ impl OsDisk {
             Ok(()) => Ok(OsDisk {
                 root: root.to_owned(),
                 _lock: lock,
+                linked: Mutex::default(),
             }),
             Err(Errno::WOULDBLOCK) => Err(DiskError::because(
                 "open",
@@ -101,6 +112,21 @@ impl OsDisk {
         check_dir(op, dir)?;
         Ok(self.root.join(dir))
     }
+
+    /// Copies a file to a free name, which it gets when its content is durable.
+    async fn copy(&self, from: &str, to: &str) -> DiskResult<()> {
+        let partial = format!("{to}{PARTIAL_COPY}");
+        // An earlier attempt may have left one.
+        let _ = self.remove(&partial).await;
+        let original = self.open(from).await?;
+        let copy = self.create(&partial).await?;
+        for offset in (0..original.length().await?).step_by(COPY_PIECE_BYTES) {
+            let piece = read_past_bad_sectors(original.as_ref(), offset, COPY_PIECE_BYTES).await?;
+            copy.append(&piece).await?;
+        }
+        copy.sync().await?;
+        self.rename(&partial, to).await
+    }
 }
 
 /// Opens a file outside the data directory for reading, such as a snapshot that an operator names.
@@ -124,7 +150,20 @@ impl Disk for OsDisk {
 
     async fn create_dir(&self, path: &str) -> DiskResult<()> {
         let place = self.dir_path("create_dir", path)?;
-        blocking("create_dir", path, move || create_dir(&place)).await
+        if self.linked.lock().contains_key(&place) {
+            return Ok(());
+        }
+        let dir = place.clone();
+        let is_root = path.is_empty();
+        let create = move || {
+            create_dir(&dir)?;
+            let is_link = !is_root && dir.is_symlink();
+            is_link.then(|| lock_linked(&dir)).transpose()
+        };
+        if let Some(lock) = blocking("create_dir", path, create).await? {
+            self.linked.lock().insert(place, lock);
+        }
+        Ok(())
     }
 
     async fn list(&self, dir: &str) -> DiskResult<Vec<String>> {
@@ -136,7 +175,10 @@ impl Disk for OsDisk {
 
     async fn link(&self, from: &str, to: &str) -> DiskResult<()> {
         let (old, new) = (self.file_path("link", from)?, self.file_path("link", to)?);
-        blocking("link", to, move || fs::hard_link(old, new)).await
+        match blocking("link", to, move || fs::hard_link(old, new)).await {
+            Err(error) if error.kind == ErrorKind::CrossesDevices => self.copy(from, to).await,
+            linked => linked,
+        }
     }
 
     async fn rename(&self, from: &str, to: &str) -> DiskResult<()> {
@@ -162,13 +204,39 @@ impl Disk for OsDisk {
 
     async fn space(&self) -> Option<DiskSpace> {
         let root = self.root.clone();
-        let asked = blocking("space", "", move || Ok(rustix::fs::statvfs(&root)?)).await;
-        let system = asked.ok()?;
-        // Some file systems do not report their size.
-        (system.f_blocks > 0).then(|| DiskSpace {
-            free_bytes: system.f_bavail.saturating_mul(system.f_frsize),
-            total_bytes: system.f_blocks.saturating_mul(system.f_frsize),
-        })
+        blocking("space", "", move || space(&root)).await.ok()?
+    }
+
+    async fn separate_space(&self, dir: &str) -> Option<DiskSpace> {
+        let (root, place) = (self.root.clone(), self.dir_path("space", dir).ok()?);
+        let ask = move || {
+            if fs::metadata(&place)?.dev() == fs::metadata(root)?.dev() {
+                return Ok(None);
+            }
+            space(&place)
+        };
+        blocking("space", dir, ask).await.ok()?
+    }
+}
+
+/// Returns the space of a directory's file system. `None` if that does not report its size.
+fn space(dir: &Path) -> io::Result<Option<DiskSpace>> {
+    let system = rustix::fs::statvfs(dir)?;
+    Ok((system.f_blocks > 0).then(|| DiskSpace {
+        free_bytes: system.f_bavail.saturating_mul(system.f_frsize),
+        total_bytes: system.f_blocks.saturating_mul(system.f_frsize),
+    }))
+}
+
+/// Opens the target of a link, and locks it if its file system can lock directories. Errors: another process has the lock.
+fn lock_linked(link: &Path) -> io::Result<fs::File> {
+    let dir = fs::File::open(link)?;
+    match rustix::fs::flock(&dir, FlockOperation::NonBlockingLockExclusive) {
+        Err(Errno::WOULDBLOCK) => Err(io::Error::new(
+            ErrorKind::ResourceBusy,
+            "another process uses the target of this link: stop it, or give this directory a copy of the target",
+        )),
+        _ => Ok(dir),
     }
 }
 
@@ -200,18 +268,14 @@ fn warn_if_accessible(root: &Path) {
     }
 }
 
-/// Returns the sorted names in a directory. Errors: a name that is not UTF-8, which cannot be one of ours.
+/// Returns the sorted names in a directory. Bytes that are not UTF-8 are replaced: such a name cannot be one of ours.
 fn read_names(dir: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(dir)? {
         let entry = entry?;
-        let mut name = entry.file_name().into_string().map_err(|name| {
-            io::Error::new(
-                ErrorKind::InvalidData,
-                format!("a foreign file: {}", name.to_string_lossy()),
-            )
-        })?;
-        if entry.file_type()?.is_dir() {
+        let mut name = entry.file_name().to_string_lossy().into_owned();
+        let kind = entry.file_type()?;
+        if kind.is_dir() || kind.is_symlink() && entry.path().is_dir() {
             name.push('/');
         }
         names.push(name);

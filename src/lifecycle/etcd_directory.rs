@@ -15,30 +15,28 @@
 //! may be the only copy of some data, and the operator must choose, unless the restored `member/` has replaced our marker. Then a
 //! `reset` precedes step 2.
 
-mod own_files;
 mod reset;
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use self::own_files::OwnFiles;
 use super::{LocalMember, StartError, bootstrap::new_data_dir_id, node_config};
 use crate::{
     cluster::{Member, Members},
     config::{Config, ConfigError},
     env::{Disk, DiskResult},
     migration::{RestoredDirectory, RestoredError},
-    node::{self, MARKER_RECORD, MEMBER_DIR, MemberContents, NodeConfig, SCRATCH_FILE},
+    node::{
+        self, ADOPTION_MARK as MARK, MARKER_RECORD, MEMBER_DIR, MemberContents, NodeConfig,
+        SCRATCH_FILE, own_files,
+    },
     rng::Rng,
     types::NodeId,
 };
 
 /// The name of `member/` after the import.
 const ADOPTED: &str = "member.adopted";
-
-/// The file that marks an unfinished adoption.
-const MARK: &str = "ADOPTING";
 
 /// The id of the first restored member. Members of the lost cluster may still run at the same addresses. They count from 1, so
 /// neither side takes the other for one of its own that has lost its disk.
@@ -90,7 +88,7 @@ impl DirectoryOpening<'_> {
         }
         // etcd ignores other files, and a job that runs in its pod can save a snapshot nowhere else.
         Ok(match self.has_etcd_settings || self.serves_etcd_jobs {
-            true => Arc::new(OwnFiles(disk)),
+            true => own_files(disk),
             false => disk,
         })
     }
@@ -138,7 +136,7 @@ impl DirectoryOpening<'_> {
         restored: RestoredDirectory,
     ) -> Result<(), StartError> {
         let config = self.config;
-        let own: Arc<dyn Disk> = Arc::new(OwnFiles(disk.clone()));
+        let own = own_files(disk.clone());
         if contains(&disk.list("").await?, MARK) {
             self.remove_own_files(disk).await?;
         } else {
@@ -180,7 +178,7 @@ impl DirectoryOpening<'_> {
 
     /// Removes all that a node has created, durably.
     async fn remove_own_files(&self, disk: &Arc<dyn Disk>) -> DiskResult<()> {
-        for name in OwnFiles(disk.clone()).list("").await? {
+        for name in own_files(disk.clone()).list("").await? {
             self.remove(disk.as_ref(), name.trim_end_matches('/'))
                 .await?;
         }

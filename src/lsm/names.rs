@@ -46,6 +46,11 @@ pub(crate) fn parse(name: &str) -> Option<Name> {
     }
 }
 
+/// Returns true if the engine gives this name to a file.
+pub fn is_own(name: &str) -> bool {
+    parse(name).is_some()
+}
+
 /// The path of a file in a directory. The empty directory is the disk's root.
 pub fn path(dir: &str, name: &str) -> String {
     match dir {

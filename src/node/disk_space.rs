@@ -7,12 +7,17 @@
 //! The storage engine needs most of it. It merges tables into new ones before it removes the old ones: at most
 //! level 0 and the base level, which are about 21 memtables. On small disks memtables are smaller
 //! ([`Limits::for_disk`](crate::config::Limits::for_disk)).
+//!
+//! If the log is on another file system, each has a reserve, and the status is that of the one with less of it left.
 
 use std::{sync::Arc, time::Duration};
 
 use serde::Serialize;
 
-use crate::env::{Clock, Disk, DiskSpace, task::watch};
+use crate::{
+    env::{Clock, Disk, DiskSpace, task::watch},
+    node::LOG_DIR,
+};
 
 /// The shortest and the longest time between two measurements, in milliseconds.
 const INTERVAL_MS: [u64; 2] = [5, 250];
@@ -121,7 +126,7 @@ impl SpaceMonitor {
     }
 
     async fn measure(&self) {
-        let space = self.disk.space().await;
+        let space = scarcest(file_systems(self.disk.as_ref()).await, self.reserve_bytes);
         let before = *self.status.borrow();
         let now = before.measured(space, self.reserve_bytes);
         if now.is_low && !before.is_low {
@@ -135,6 +140,20 @@ impl SpaceMonitor {
         }
         self.status.send_replace(now);
     }
+}
+
+/// Returns the known spaces of the file systems that a data directory uses.
+pub(super) async fn file_systems(disk: &dyn Disk) -> Vec<DiskSpace> {
+    let spaces = [disk.space().await, disk.separate_space(LOG_DIR).await];
+    spaces.into_iter().flatten().collect()
+}
+
+/// Returns the space that has the least free bytes in relation to its reserve.
+fn scarcest(spaces: Vec<DiskSpace>, reserve_bytes: u64) -> Option<DiskSpace> {
+    spaces.into_iter().min_by_key(|space| {
+        let status = SpaceStatus::default().measured(Some(*space), reserve_bytes);
+        (u128::from(space.free_bytes) << u64::BITS) / u128::from(status.reserve_bytes.max(1))
+    })
 }
 
 #[cfg(test)]
@@ -170,6 +189,17 @@ mod tests {
         };
         let measured = [800, 799, 800, 899, 900, 800].map(&mut is_low);
         assert_eq!(measured, [false, true, true, true, false, false]);
+    }
+
+    #[test]
+    fn of_two_file_systems_the_one_nearer_to_its_reserve_counts() {
+        let of = |spaces: [Option<DiskSpace>; 2]| {
+            scarcest(spaces.into_iter().flatten().collect(), 1_000)
+        };
+        let (large, small) = (space(999, 1 << 20), space(500, 1_000));
+        assert_eq!(of([large, small]), large);
+        assert_eq!(of([large, space(50, 1_000)]), space(50, 1_000));
+        assert_eq!(of([None, small]), small);
     }
 
     #[test]

@@ -132,11 +132,13 @@ pub use claims::Contender;
 pub use data_dir::force_new_cluster::former_data_dirs;
 #[doc(hidden)]
 pub use data_dir::{
-    CERTIFICATES_DIR, EVENTS_FILES, RESET_DIR_PREFIX, SCRATCH_FILE,
+    ADOPTION_MARK, CERTIFICATES_DIR, COMPLETE_RESET_DIR, EVENTS_FILES, RESET_DIR_PREFIX,
+    SCRATCH_FILE,
     force_new_cluster::{ForceOptions, ForcedCluster, force_with, is_force_unfinished},
     identity::write_identity,
     is_own_name,
     marker::{MARKER_RECORD, MEMBER_DIR, MemberContents, has_lost_marker},
+    own_files,
     salvage::salvage,
     survivor::{SurvivingState, SurvivorsError, read_survivor, read_survivors},
 };

@@ -18,7 +18,7 @@ use crate::{
         Environment, Node, NodeConfig, StartError,
         claims::ClaimBoard,
         data_dir,
-        disk_space::SpaceMonitor,
+        disk_space::{SpaceMonitor, file_systems},
         host::{NodeShared, NodeTasks},
         log_store::writer::{QUEUE_JOBS, Writer},
         replica::{open::Pipeline, recovery::RecoveredShard},
@@ -49,15 +49,17 @@ impl Node {
     #[doc(hidden)]
     pub fn start_with(
         mut config: NodeConfig,
-        environment: Environment,
+        mut environment: Environment,
         options: NodeOptions,
     ) -> impl Future<Output = Result<Node, StartError>> + Send {
         boxed(async move {
-            if let Some(space) = environment.disk.space().await {
-                config.limits = config.limits.for_disk(space.total_bytes);
+            let spaces = file_systems(environment.disk.as_ref()).await;
+            if let Some(total_bytes) = spaces.iter().map(|space| space.total_bytes).min() {
+                config.limits = config.limits.for_disk(total_bytes);
             }
             let opened = data_dir::open(&config, &environment.disk, environment.clock.wall_ms());
             let (mut store, mut logs) = opened.await?;
+            environment.disk = data_dir::own_files(environment.disk);
             let (log, jobs) = channel(QUEUE_JOBS);
             let (disk, clock) = (environment.disk.clone(), environment.clock.clone());
             let space = SpaceMonitor::new(disk, clock, config.limits.disk_reserve_bytes).await;

@@ -95,6 +95,8 @@ use sisyphus_env as env;
 
 pub use error::WalError;
 pub use record::{PAYLOAD_BYTES_MAX, Record, SegmentId};
+#[doc(hidden)]
+pub use recovery::is_own_name;
 pub use recovery::{LocatedRecord, Recovered};
 #[doc(hidden)]
 pub use salvage::intact_records;

@@ -225,6 +225,11 @@ pub(super) async fn list(
     Ok(listing)
 }
 
+/// Returns true if a log gives this name to a file.
+pub fn is_own_name(name: &str) -> bool {
+    SegmentId::from_name(name).is_some() || is_spare(name) || name == durable_end::LEADING_NAME
+}
+
 /// Checks that the segments are consecutive from `first` on.
 fn check_complete(dir: &str, first: SegmentId, segments: &[SegmentId]) -> Result<(), WalError> {
     let missing = |id: SegmentId| corrupt(&format!("{dir}/{id}"), 0, "the segment is missing");

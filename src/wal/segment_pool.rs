@@ -17,7 +17,7 @@ use super::{
     unsynced_files::UnsyncedFiles,
 };
 use crate::env::{
-    Disk, DiskError, DiskResult, File, rare,
+    Disk, DiskError, DiskResult, File, rare, space_of,
     task::{Receiver, Sender, Tasks, channel},
 };
 
@@ -190,7 +190,7 @@ impl SegmentPool {
 
     /// Returns false if the disk is so full that the space of unused files is needed.
     async fn has_ample_space(&self) -> bool {
-        let space = self.disk.space().await;
+        let space = space_of(self.disk.as_ref(), &self.dir).await;
         space.is_none_or(|space| space.free_bytes >= SPARES_SHARE * self.segment_bytes)
     }
 

@@ -16,14 +16,14 @@ use std::sync::Arc;
 use super::{DirectoryOpening, contains};
 use crate::{
     env::{Disk, DiskResult},
-    node::{MARKER_RECORD, RESET_DIR_PREFIX, has_lost_marker, is_own_name},
+    node::{
+        COMPLETE_RESET_DIR as COMPLETE, MARKER_RECORD, RESET_DIR_PREFIX, has_lost_marker,
+        is_own_name,
+    },
 };
 
-/// The directory while it gets the files.
+/// The directory while it gets the files. It becomes [`COMPLETE`] once it has all of them.
 const PARTIAL: &str = "reset.partial";
-
-/// Its name once it has all of them.
-const COMPLETE: &str = "reset.complete";
 
 /// Returns true if a data directory with these names is reset unless it has the marker.
 pub(super) fn is_possible(names: &[String]) -> bool {

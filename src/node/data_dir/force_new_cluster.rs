@@ -127,6 +127,7 @@ pub(super) async fn force(
 ) -> Result<ForcedCluster, StartError> {
     let known = look(disk.as_ref()).await?;
     let mut identity = known.ok_or(StartError::NothingToRecover)?;
+    let disk = super::own_files(disk);
     let node = identity.node;
     if removal::reason(&disk).await?.is_some() {
         return Err(StartError::Removed(node.0));

@@ -1,5 +1,5 @@
-//! The owner of a data directory. A directory that belongs to another node or cluster, or contains foreign files, is rejected
-//! and never overwritten.
+//! The owner of a data directory. A directory that belongs to another node or cluster, or has foreign files and no owner, is
+//! rejected and never overwritten.
 //!
 //! The owner is recorded in two steps. First the directory is *claimed* by a file under a temporary name. Once the node's log is
 //! durable, the claim is *confirmed* by renaming the file. So a directory with a confirmed owner and without a log has lost the
@@ -29,7 +29,7 @@ use bytes::Bytes;
 use thiserror::Error;
 
 use super::{
-    is_bystander,
+    forbids_start, is_bystander,
     marker::{MEMBER_DIR, MemberContents},
     removal,
 };
@@ -149,7 +149,8 @@ pub async fn look(disk: &dyn Disk, ours: &[String]) -> Result<Option<Identity>, 
     }
 }
 
-/// Returns the names in the data directory. Errors: one of them is not in `ours`.
+/// Returns those of `ours` and of the owner's files that are in the data directory. Errors: it has another name, and either no
+/// node has claimed it or that name forbids a start.
 async fn names(disk: &dyn Disk, ours: &[String]) -> Result<Vec<String>, IdentityError> {
     let mut names = disk.list("").await?;
     names.retain(|name| !is_bystander(name) && name != DRAFT);
@@ -159,9 +160,12 @@ async fn names(disk: &dyn Disk, ours: &[String]) -> Result<Vec<String>, Identity
         names.remove(at);
     }
     let known = |name: &String| name == FILE || name == PREPARED || ours.contains(name);
-    if let Some(name) = names.iter().find(|name| !known(name)) {
+    let is_claimed = (names.iter()).any(|name| [FILE, PREPARED, removal::MARK].contains(&&**name));
+    let is_refused = |name: &&String| !known(name) && (!is_claimed || forbids_start(name));
+    if let Some(name) = names.iter().find(is_refused) {
         return Err(IdentityError::Foreign(name.clone()));
     }
+    names.retain(known);
     if names.iter().any(|name| name == removal::MARK) {
         // The data of a former member was deleted, and has left empty directories.
         names.retain(|name| name == FILE || name == PREPARED);

@@ -1,6 +1,7 @@
 //! The data directory of a node: its owner, its contents, and the exceptional ways to start on it.
 //!
 //! * [`identity`]: the cluster and the node that own the directory.
+//! * [`own_files()`]: the files of others are left alone.
 //! * [`marker`]: etcd does not take it for an empty one.
 //! * [`replicas`]: the data shards that a node has, and those that it has left.
 //! * [`removal`]: a former member returns as a new one, on an empty directory.
@@ -16,6 +17,7 @@ pub(super) mod identity;
 pub(super) mod import;
 pub(super) mod marker;
 mod new_state;
+mod own_files;
 pub(super) mod removal;
 pub(super) mod replicas;
 pub(super) mod restore;
@@ -25,6 +27,7 @@ pub(super) mod survivor;
 use std::{collections::BTreeMap, io::ErrorKind, sync::Arc};
 
 use self::identity::Claim;
+pub use self::own_files::own_files;
 use crate::{
     env::{Disk, DiskError},
     machine::{Machine, ShardCommand},
@@ -52,12 +55,21 @@ pub const RESET_DIR_PREFIX: &str = "reset-";
 /// The directory with generated certificates. It has the same name in etcd.
 pub const CERTIFICATES_DIR: &str = "fixtures";
 
+/// The file that marks an unfinished adoption of a directory that etcd's tools have restored.
+pub const ADOPTION_MARK: &str = "ADOPTING";
+
+/// The directory with the data from before a reset, while the node's files are removed.
+pub const COMPLETE_RESET_DIR: &str = "reset.complete";
+
+/// The beginning of the name of a state machine's directory. The shard follows.
+const SHARD_DIR_PREFIX: &str = "shard-";
+
 /// A directory that ext4 creates in the root of every volume.
 const LOST_AND_FOUND: &str = "lost+found";
 
 /// Returns the directory of a shard's state machine.
 pub(super) fn shard_dir(shard: ShardId) -> String {
-    format!("shard-{}", shard.0)
+    format!("{SHARD_DIR_PREFIX}{}", shard.0)
 }
 
 /// Returns the owner of a data directory, or `None` if it is empty. Errors: no node could start on it.
@@ -75,6 +87,8 @@ pub(super) async fn open(
 ) -> Result<(LogStore, BTreeMap<ShardId, Restored>), StartError> {
     let claim = identity::claim_and_list(disk.as_ref(), owner(config), &names()).await;
     let (claim, present) = claim.map_err(new_state::explain)?;
+    own_files::warn_of_foreign(disk.as_ref(), &present).await?;
+    let disk = &own_files(disk.clone());
     match claim {
         Claim::Standing => {
             removal::check_not_replaced(disk).await?;
@@ -194,7 +208,17 @@ pub fn is_own_name(name: &str) -> bool {
     is_owner || marks.contains(&name) || names().iter().any(|own| own == name)
 }
 
-/// Returns true if a name in a listing of the data directory is that of a directory which a node neither refuses nor deletes.
+/// Returns true if no node starts beside this name, because it shows an unfinished change of the directory, or the files of etcd.
+fn forbids_start(name: &str) -> bool {
+    let marks = [new_state::MARK, new_state::MIGRATION_MARK, ADOPTION_MARK];
+    let dirs = [COMPLETE_RESET_DIR, marker::MEMBER_DIR];
+    marks.contains(&name)
+        || name
+            .strip_suffix('/')
+            .is_some_and(|dir| dirs.contains(&dir))
+}
+
+/// Returns true if a name is that of a directory which even an empty data directory may have.
 fn is_bystander(name: &str) -> bool {
     let is_known = |dir: &str| [LOST_AND_FOUND, CERTIFICATES_DIR].contains(&dir);
     (name.strip_suffix('/')).is_some_and(|dir| is_known(dir) || dir.starts_with(RESET_DIR_PREFIX))

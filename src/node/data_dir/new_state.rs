@@ -66,6 +66,7 @@ impl NewDataDir {
         if identity::claim(disk.as_ref(), owner(&config), &known).await? == Claim::Standing {
             return Err(StartError::NotEmpty);
         }
+        let disk = super::own_files(disk);
         create_mark(&disk, MARK, "the first state is being written").await?;
         // Those of an earlier attempt, or of a first start that did not complete and has promised nothing.
         for dir in [LOG_DIR, &shard_dir(SHARD)] {

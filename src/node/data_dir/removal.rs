@@ -20,8 +20,7 @@ use std::sync::Arc;
 
 use super::{
     files::{create_mark, read_mark, remove_files, remove_mark},
-    is_bystander,
-    marker::MEMBER_DIR,
+    own_files,
 };
 use crate::{
     env::{Disk, DiskResult},
@@ -81,7 +80,8 @@ pub async fn must_return(disk: &Arc<dyn Disk>) -> DiskResult<bool> {
     Ok(reason(disk).await?.is_some())
 }
 
-/// Deletes the data of a former member. To be called when the cluster has accepted the node as a new one.
+/// Deletes the data of a former member, but not the marker for etcd. To be called when the cluster has accepted the node as a
+/// new one.
 pub async fn discard(disk: &Arc<dyn Disk>) -> DiskResult<()> {
     assert!(
         must_return(disk).await?,
@@ -90,13 +90,12 @@ pub async fn discard(disk: &Arc<dyn Disk>) -> DiskResult<()> {
     tracing::warn!("discarding the data of a former member");
     // The process that created the mark may have ended before its sync.
     disk.sync_dir("").await?;
+    let disk = &own_files(disk.clone());
     let mut dirs = vec![String::new()];
     while let Some(dir) = dirs.pop() {
         for name in disk.list(&dir).await? {
             if let Some(name) = name.strip_suffix('/') {
                 dirs.push(match dir.as_str() {
-                    // A marker that is missing beside its record would ask for a reset.
-                    "" if name == MEMBER_DIR || is_bystander(&format!("{name}/")) => continue,
                     "" => name.to_owned(),
                     _ => format!("{dir}/{name}"),
                 });
@@ -156,9 +155,14 @@ mod tests {
                 let memory = MemDisk::new();
                 let disk: Arc<dyn Disk> = Arc::new(memory.clone());
                 claim(&disk, 1).await;
-                for dir in ["log", "shard-0", "evidence/log"] {
+                for (dir, name) in [
+                    ("log", "0000000000000001.wal"),
+                    ("shard-0", "manifest"),
+                    ("evidence/log", "0000000000000001.wal"),
+                    ("saved", "backup.db"),
+                ] {
                     disk.create_dir(dir).await.unwrap();
-                    write(&disk, &format!("{dir}/1")).await;
+                    write(&disk, &format!("{dir}/{name}")).await;
                     disk.sync_dir(dir).await.unwrap();
                 }
                 identity::confirm(disk.as_ref()).await.unwrap();
@@ -172,6 +176,7 @@ mod tests {
                 discard(&disk).await.unwrap();
                 assert_eq!(look(disk.as_ref()).await.unwrap(), None);
                 assert_eq!(disk.list("log").await.unwrap(), Vec::<String>::new());
+                assert_eq!(disk.contents("saved/backup.db"), b"old");
 
                 assert_eq!(claim(&disk, 9).await, identity::Claim::Fresh);
                 complete(&disk).await.unwrap();

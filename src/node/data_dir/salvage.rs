@@ -39,7 +39,7 @@ pub async fn salvage(
     if super::look(target.as_ref()).await?.is_some() {
         return Err(StartError::NotEmpty);
     }
-    copy_directory(source.as_ref(), target.as_ref()).await?;
+    copy_directory(super::own_files(source).as_ref(), target.as_ref()).await?;
     boxed(force(target, limits, clock, true)).await
 }
 

@@ -196,6 +196,7 @@ async fn read_replicas(
 ) -> Result<(Identity, BTreeMap<ShardId, Machine>), StartError> {
     let disk: Arc<dyn Disk> = Arc::new(Overlay::new(disk));
     let owner = usable_owner(&disk).await?;
+    let disk = super::own_files(disk);
     // The log first: a running node only cuts it behind a state that is durable.
     let (mut store, mut logs) = LogStore::open(disk.clone(), LOG_DIR, limits.segment_bytes).await?;
     logs.entry(SYSTEM).or_default();

@@ -15,7 +15,7 @@ use std::{sync::Arc, time::Duration};
 
 use super::{LogStore, LogStoreError};
 use crate::{
-    env::{Clock, Disk, rare},
+    env::{Clock, Disk, rare, space_of},
     types::NodeId,
 };
 
@@ -82,7 +82,7 @@ impl LogReopener {
         let needed_bytes = batch_bytes + self.segment_bytes as u64 / SEGMENT_SHARE;
         loop {
             self.clock.sleep(POLL_INTERVAL).await;
-            let space = self.disk.space().await;
+            let space = space_of(self.disk.as_ref(), self.dir).await;
             if space.is_none_or(|space| space.free_bytes >= needed_bytes) {
                 return;
             }

@@ -114,6 +114,9 @@ impl Disk for MeasuredDisk {
     async fn space(&self) -> Option<DiskSpace> {
         self.inner.space().await
     }
+    async fn separate_space(&self, dir: &str) -> Option<DiskSpace> {
+        self.inner.separate_space(dir).await
+    }
 }
 
 #[async_trait]

@@ -179,3 +179,17 @@ fn every_flipped_bit_is_noticed() {
         assert!(!matches!(decoded, Ok((_, Some(_)))), "bit {bit}");
     }
 }
+
+#[tokio::test]
+async fn an_owner_accepts_foreign_names_but_no_mark_of_an_unfinished_change() {
+    let disk = MemDisk::new();
+    start(&disk).await.unwrap();
+    disk.create("holiday.jpg").await.unwrap();
+    assert_eq!(claim_as(&disk, me()).await.unwrap(), Claim::Standing);
+    for mark in ["IMPORTING", "MIGRATING", "ADOPTING"] {
+        disk.create(mark).await.unwrap();
+        let refused = claim_as(&disk, me()).await;
+        assert!(matches!(refused, Err(IdentityError::Foreign(name)) if name == mark));
+        disk.remove(mark).await.unwrap();
+    }
+}
