@@ -69,12 +69,23 @@ pub struct FollowerStatus {
     pub is_reachable: bool,
     /// The number of entries in the leader's log that it has not confirmed.
     pub lag_entries: u64,
+    /// True if it has confirmed an entry to this leader. Until then its lag counts the whole log.
+    #[serde(skip)]
+    pub(super) has_confirmed: bool,
     /// The number of ticks since it was last active.
     #[serde(skip)]
     pub(super) silent_ticks: u32,
     /// The durations between heartbeats and their answers.
     #[serde(skip)]
     pub round_trips: RoundTrips,
+}
+
+impl FollowerStatus {
+    /// Returns the lag in entries; `None` if the leader does not know where the member's log ends.
+    #[doc(hidden)]
+    pub fn known_lag(&self) -> Option<u64> {
+        (self.is_reachable && self.has_confirmed).then_some(self.lag_entries)
+    }
 }
 
 /// A histogram of the round trips to a member.

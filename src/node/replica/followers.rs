@@ -37,6 +37,7 @@ pub(super) fn publish(group: &RaftGroup, board: &StatusCell) {
             } else {
                 peer.matched
             };
+            follower.has_confirmed = received > 0;
             follower.lag_entries = last.index.saturating_sub(received);
         }
     }

@@ -40,12 +40,12 @@ pub(super) fn encode(shard: &ShardStatus, encoder: &mut DescriptorEncoder<'_>) -
         "Voters that do not answer this leader",
         silent.count() as u64,
     )?;
-    let followers = |value: fn(&FollowerStatus) -> u64| {
-        shard.followers.iter().map(move |(id, follower)| {
+    let followers = |value: fn(&FollowerStatus) -> Option<u64>| {
+        shard.followers.iter().filter_map(move |(id, follower)| {
             let member = shard.roster.members.get(*id);
             let name = member.map(|member| member.name.clone());
             let name = name.filter(|name| !name.is_empty());
-            (name.unwrap_or_else(|| id.to_string()), value(follower))
+            Some((name.unwrap_or_else(|| id.to_string()), value(follower)?))
         })
     };
     gauges(
@@ -55,15 +55,15 @@ pub(super) fn encode(shard: &ShardStatus, encoder: &mut DescriptorEncoder<'_>) -
             "1 if the member answers this leader",
         ),
         "member",
-        followers(|follower| follower.is_reachable.into()),
+        followers(|follower| Some(follower.is_reachable.into())),
     )?;
     gauges(
         encoder,
         (
             "sisyphus_member_lag_entries",
-            "Entries in the log of this leader that the member has not confirmed",
+            "Entries in the log of this leader that the member has not confirmed; absent while that is unknown",
         ),
         "member",
-        followers(|follower| follower.lag_entries),
+        followers(FollowerStatus::known_lag),
     )
 }

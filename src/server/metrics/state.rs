@@ -143,7 +143,15 @@ fn raft(shard: &ShardStatus, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result
         RoleName::Leader => 2,
     };
     let entries = (raft.last.index + 1).saturating_sub(raft.first);
-    let lag = raft.commit.saturating_sub(raft.applied);
+    // Only a leader tells how much is committed.
+    if raft.leader.is_some() {
+        gauge(
+            encoder,
+            "sisyphus_applied_lag_entries",
+            "Entries that are committed but not yet applied; absent without a leader",
+            raft.commit.saturating_sub(raft.applied),
+        )?;
+    }
     for (name, help, value) in [
         ("raft_current_term", "Current Raft term", raft.term),
         ("raft_commit_index", "Raft commit index", raft.commit),
@@ -161,11 +169,6 @@ fn raft(shard: &ShardStatus, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result
             "sisyphus_applied_index",
             "Index of the last applied entry",
             raft.applied,
-        ),
-        (
-            "sisyphus_applied_lag_entries",
-            "Entries that are committed but not yet applied",
-            lag,
         ),
         (
             "sisyphus_log_last_index",
