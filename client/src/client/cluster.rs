@@ -6,8 +6,9 @@ use tonic::transport::Channel;
 use super::{Client, ClientError, call::AttemptMetadata};
 use crate::{
     rpc::proto::etcdserverpb::{
-        Member, MemberAddRequest, MemberListRequest, MemberListResponse, MemberPromoteRequest,
-        MemberRemoveRequest, MemberUpdateRequest, MoveLeaderRequest, cluster_client::ClusterClient,
+        AlarmMember, AlarmRequest, Member, MemberAddRequest, MemberListRequest, MemberListResponse,
+        MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest, MoveLeaderRequest,
+        alarm_request::AlarmAction, cluster_client::ClusterClient,
         maintenance_client::MaintenanceClient,
     },
     rpc::proto::repair::{
@@ -182,6 +183,32 @@ impl Client {
         };
         // It may be repeated like a read.
         Ok(self.read(send).await?.count)
+    }
+
+    /// Returns the active alarms as the endpoint knows them.
+    #[doc(hidden)]
+    pub async fn alarms(&mut self) -> Result<Vec<AlarmMember>, ClientError> {
+        self.alarm(AlarmRequest::default()).await
+    }
+
+    /// Ends an alarm, unless its cause lasts.
+    #[doc(hidden)]
+    pub async fn disarm(&mut self, alarm: &AlarmMember) -> Result<(), ClientError> {
+        let request = AlarmRequest {
+            action: AlarmAction::Deactivate.into(),
+            member_id: alarm.member_id,
+            alarm: alarm.alarm,
+        };
+        self.alarm(request).await.map(drop)
+    }
+
+    async fn alarm(&mut self, request: AlarmRequest) -> Result<Vec<AlarmMember>, ClientError> {
+        let send = |channel: Channel, metadata: AttemptMetadata| {
+            let request = metadata.request(request);
+            async move { MaintenanceClient::new(channel).alarm(request).await }
+        };
+        // It may be repeated like a read.
+        Ok(self.read(send).await?.alarms)
     }
 
     /// Transfers leadership to `to`, or to the most up-to-date voter if it is `None`. Waits until the new leader

@@ -1,11 +1,14 @@
 //! Command-line arguments.
 
-use std::{ffi::OsString, os::unix::ffi::OsStringExt, path::PathBuf, time::Duration};
+use std::{
+    ffi::OsString, num::ParseIntError, os::unix::ffi::OsStringExt, path::PathBuf, time::Duration,
+};
 
 use bytes::Bytes;
 use clap::{Args as ClapArgs, Parser, Subcommand, ValueEnum};
 
 use super::{
+    alarm::AlarmCommand,
     backup::BackupCommand,
     bundle::DebugCommand,
     cert::CertArgs,
@@ -107,6 +110,9 @@ pub(super) enum ClientCommand {
     /// Show the cluster's state, change its members, transfer leadership
     #[command(subcommand)]
     Cluster(ClusterCommand),
+    /// List and end the alarms NOSPACE and CORRUPT
+    #[command(subcommand)]
+    Alarm(AlarmCommand),
     /// Print the latest elections, changes of members, moves, repairs, alarms and backups
     Events(EventsArgs),
     /// List the shards, or split the cluster into several
@@ -160,11 +166,26 @@ pub(super) struct PutArgs {
 
 #[derive(Debug, ClapArgs)]
 pub(super) struct CompactArgs {
-    /// The oldest revision that stays readable
-    pub revision: u64,
+    /// The oldest revision that stays readable, or `latest`
+    #[arg(value_parser = kept_revision)]
+    pub revision: KeptRevision,
     /// Wait until the endpoint has removed the older versions from its files
     #[arg(long)]
     pub physical: bool,
+}
+
+/// The revision from which on a compaction keeps the history.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum KeptRevision {
+    Number(u64),
+    Latest,
+}
+
+fn kept_revision(word: &str) -> Result<KeptRevision, ParseIntError> {
+    match word {
+        "latest" => Ok(KeptRevision::Latest),
+        _ => word.parse().map(KeptRevision::Number),
+    }
 }
 
 #[derive(Debug, ClapArgs)]

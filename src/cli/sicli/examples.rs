@@ -3,7 +3,7 @@
 use clap::Command;
 
 /// Command lines without the name of the program. Each belongs to the help of its first word.
-const EXAMPLES: [&str; 43] = [
+const EXAMPLES: [&str; 45] = [
     "put greeting hello",
     "put session/7 ann --ttl 30s",
     "get greeting",
@@ -15,6 +15,7 @@ const EXAMPLES: [&str; 43] = [
     "edit config/app",
     "watch config/ --prefix",
     "compact 1000",
+    "compact latest --physical",
     "lease grant 60",
     "lease show 694d77aa9e38260f",
     "lock nightly -- ./report.sh",
@@ -31,6 +32,7 @@ const EXAMPLES: [&str; 43] = [
     "cluster health",
     "cluster add db4 db4.internal:2380",
     "cluster remove db1",
+    "alarm disarm",
     "events --limit 20",
     "shard list",
     "shard split 8",

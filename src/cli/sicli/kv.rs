@@ -6,7 +6,7 @@ use sisyphus_input::count_of;
 
 use super::{
     CommandError, CommandResult, NO,
-    args::{CompactArgs, DeleteArgs, GetArgs, PutArgs, ScanArgs, bytes},
+    args::{CompactArgs, DeleteArgs, GetArgs, KeptRevision, PutArgs, ScanArgs, bytes},
     input, lease,
     output::{Output, format_bytes, json_bytes},
 };
@@ -61,9 +61,14 @@ pub(super) async fn compact(
     args: &CompactArgs,
     output: &Output,
 ) -> CommandResult {
-    client.compact(args.revision, args.physical).await?;
-    let text = format!("compacted revision {}", args.revision);
-    output.answer(&text, &json!({ "compacted": args.revision }))?;
+    let revision = match args.revision {
+        KeptRevision::Number(revision) => revision,
+        // Any read returns the revision of the store.
+        KeptRevision::Latest => client.get("compact".into(), false).await?.revision,
+    };
+    client.compact(revision, args.physical).await?;
+    let text = format!("compacted revision {revision}");
+    output.answer(&text, &json!({ "compacted": revision }))?;
     Ok(0)
 }
 

@@ -20,6 +20,7 @@
 //!   `shard split`, `edit`, `repl` and `lease keep-alive` run until they are stopped, or the command that they started has ended.
 //! * `get` writes the value alone into a pipe, without a newline, so that a file comes back as it was stored.
 
+mod alarm;
 mod args;
 mod backup;
 mod bundle;
@@ -374,6 +375,7 @@ async fn execute_remotely(
             health::run(connections, timeout, output).await
         }
         ClientCommand::Cluster(command) => members::run(client(), command, output).await,
+        ClientCommand::Alarm(command) => alarm::run(client(), command, output).await,
         ClientCommand::Shard(command) => shard::run(session, command, output).await,
         ClientCommand::Stats => inspect::stats(connections, timeout, output).await,
         ClientCommand::Metrics(args) => inspect::metrics(connections, timeout, &args, output).await,

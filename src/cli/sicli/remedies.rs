@@ -44,11 +44,11 @@ const KINDS: [ErrorKind; 12] = [
             "rejected the request: permission denied",
             "etcdserver: permission denied",
         ],
-        "log in as a user who may do this: `sicli user get NAME` lists the roles of one, and administration needs the role root",
+        "log in as a user who may do this: `sicli user show NAME` lists the roles of one, and administration needs the role root",
     ),
     failure(
         &["database space exceeded"],
-        "`sicli cluster health` names the full disks: enlarge them, or delete keys and run `sicli compact`",
+        "`sicli cluster health` names the full disks: enlarge them, or delete keys and run `sicli compact latest`",
     ),
     failure(
         &["required revision has been compacted"],

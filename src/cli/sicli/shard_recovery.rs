@@ -81,6 +81,6 @@ fn describe_loss(shard: u32, recovery: &RecoverShardResponse) -> String {
 
 fn continuation(revision: u64) -> String {
     format!(
-        "the shards continue at revision {revision}; check the data, then run `etcdctl alarm disarm`"
+        "the shards continue at revision {revision}; check the data, then run `sicli alarm disarm`"
     )
 }
