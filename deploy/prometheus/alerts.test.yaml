@@ -240,6 +240,26 @@ tests:
           - { labels: 'ALERTS{alertname="SisyphusHealthFinding", alertstate="firing", severity="warning", job="db", kind="at-risk"}', value: 1 }
           - { labels: 'ALERTS{alertname="SisyphusCertificateExpiring", alertstate="firing", severity="warning", job="db", instance="2"}', value: 1 }
 
+  - name: Writes fail under a leader, puts are refused, and a node is cut off.
+    interval: 1m
+    input_series:
+      - { series: 'sisyphus_health_findings{job="stuck", instance="1", kind="writes-failing", level="critical"}', values: 1x10 }
+      - { series: 'sisyphus_health_findings{job="full", instance="1", kind="no-space", level="critical"}', values: 1x10 }
+      - { series: 'sisyphus_health_findings{job="one-full", instance="1", kind="no-space", level="warning"}', values: 1x10 }
+      - { series: 'sisyphus_health_findings{job="cut", instance="1", kind="no-leader", level="critical"}', values: 1x10 }
+      - { series: 'etcd_server_has_leader{job="cut", instance="1"}', values: 0x10 }
+      - { series: 'etcd_server_has_leader{job="cut", instance="2"}', values: 1x10 }
+      - { series: 'sisyphus_health_findings{job="unsaved", instance="1", kind="backup-failed", level="warning"}', values: 1x10 }
+    promql_expr_test:
+      - eval_time: 6m
+        expr: ALERTS{alertstate="firing"}
+        exp_samples:
+          - { labels: 'ALERTS{alertname="SisyphusWritesFailing", alertstate="firing", severity="critical", job="stuck", kind="writes-failing"}', value: 1 }
+          - { labels: 'ALERTS{alertname="SisyphusWritesFailing", alertstate="firing", severity="critical", job="full", kind="no-space"}', value: 1 }
+          - { labels: 'ALERTS{alertname="SisyphusWritesFailing", alertstate="firing", severity="critical", job="cut", kind="no-leader"}', value: 1 }
+          - { labels: 'ALERTS{alertname="SisyphusHealthFinding", alertstate="firing", severity="warning", job="one-full", kind="no-space"}', value: 1 }
+          - { labels: 'ALERTS{alertname="SisyphusHealthFinding", alertstate="firing", severity="warning", job="unsaved", kind="backup-failed"}', value: 1 }
+
   - name: Backups have stopped, and another cluster has never taken one.
     interval: 1m
     input_series:

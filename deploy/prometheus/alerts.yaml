@@ -55,10 +55,26 @@ groups:
           description: "Its keys, all ranges and all watches are unavailable."
           runbook: "docs/runbooks.md#sisyphusshardnoleader"
 
+      # A missing leader counts here only if other nodes have one.
+      - alert: SisyphusWritesFailing
+        expr: |
+          max by (cluster, namespace, job, kind) (
+            sisyphus_health_findings{kind=~"writes-failing|no-space|disputed", level="critical"} > 0
+            or sisyphus_health_findings{kind="no-leader"} > 0 and on (cluster, namespace, job) etcd_server_has_leader == 1
+          )
+        for: 15s
+        labels: { severity: critical }
+        annotations:
+          summary: "Writes fail on at least one node: {{ $labels.kind }}"
+          description: "sicli cluster health names the node or shard, and the remedy."
+          runbook: "docs/runbooks.md#sisyphuswritesfailing"
+
       # The findings of the health report that have no alert of their own, and silent members that no leader misses.
       - alert: SisyphusHealthFinding
         expr: |
-          max by (cluster, namespace, job, kind) (sisyphus_health_findings{kind=~"at-risk|disputed|no-space|repair|stalled"}) > 0
+          max by (cluster, namespace, job, kind) (
+            sisyphus_health_findings{kind=~"at-risk|no-space|repair|stalled|backup-failed|archive-stopped", level="warning"}
+          ) > 0
           or (
             max by (cluster, namespace, job, kind) (sisyphus_health_findings{kind="member-silent"}) > 0
             unless on (cluster, namespace, job) sisyphus_member_reachable == 0

@@ -76,6 +76,8 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::Mutex;
+
 #[doc(hidden)]
 pub use self::{
     backup::with_snapshot_remedy,
@@ -93,8 +95,12 @@ pub use self::{
     write::WriteReply,
 };
 use self::{
-    large_writes::LargeWrites, log_time::LogTimeCheck, prefixes::TrafficSample,
-    slow_requests::SlowRequests, whole_range::WholeRanges,
+    health::{FailedWrites, Trends},
+    large_writes::LargeWrites,
+    log_time::LogTimeCheck,
+    prefixes::TrafficSample,
+    slow_requests::SlowRequests,
+    whole_range::WholeRanges,
 };
 use crate::{
     cluster::Members,
@@ -130,6 +136,9 @@ pub struct Gateway {
     leader_lookout: Arc<Semaphore>,
     log_time: LogTimeCheck,
     traffic: Arc<TrafficSample>,
+    /// The evidence for the health report.
+    failures: Arc<FailedWrites>,
+    trends: Arc<Mutex<Trends>>,
     /// The time of its creation, in microseconds.
     started_us: u64,
 }
@@ -149,6 +158,8 @@ impl Gateway {
             leader_lookout: Arc::new(Semaphore::new(1)),
             log_time: LogTimeCheck::default(),
             traffic: Arc::new(TrafficSample::new(clock.clone())),
+            failures: Arc::default(),
+            trends: Arc::default(),
             started_us: clock.now_us(),
             clock,
             limits,

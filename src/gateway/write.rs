@@ -180,6 +180,7 @@ impl Gateway {
         command: Bytes,
         context: &RequestContext,
     ) -> Result<WriteResult, RequestError> {
+        let watched = self.watch_write(shard);
         let result = self.write_to(shard, command, context);
         let result = timeout(self.remaining(context), result)
             .await
@@ -190,6 +191,7 @@ impl Gateway {
                 }))
             });
         self.slow.count(&result);
+        watched.end(&result);
         result
     }
 }

@@ -10,8 +10,16 @@ pub trait BackupObserver: Send + Sync {
     /// Records that the archive has all changes before a time, in milliseconds since 1970.
     fn archived_until(&self, time_ms: u64);
 
-    /// Records that a backup, or an attempt to archive the log, has failed.
+    /// Records that a backup, or the look at the earlier ones, has failed.
     fn failed(&self, error: &BackupError);
+
+    /// Records that an attempt to archive the log has failed.
+    fn archive_failed(&self, error: &BackupError) {
+        self.failed(error);
+    }
+
+    /// Records that the latest backup is younger than the interval, so that earlier failures are over.
+    fn up_to_date(&self) {}
 
     /// Records that this node begins a backup.
     fn began(&self) {}

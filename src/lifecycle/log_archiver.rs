@@ -240,7 +240,7 @@ impl LogArchiver {
     }
 
     fn report(&self, error: &BackupError) {
-        self.observer.failed(error);
+        self.observer.archive_failed(error);
         tracing::warn!("the log is not archived: {error}");
     }
 

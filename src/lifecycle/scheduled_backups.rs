@@ -27,14 +27,17 @@ use crate::{
     types::NodeId,
 };
 
-/// The place of the backups is looked at this many times between two of them, at least every five minutes.
+/// The place of the backups is looked at this many times between two of them.
 const CHECKS_PER_BACKUP: usize = 20;
 
 /// The highest number of backups in an interval, if the log cannot be archived between them.
 const BACKUPS_PER_INTERVAL_MAX: u64 = 10;
 
-/// The longest time between two checks, in milliseconds.
-const CHECK_MS_MAX: u64 = 300_000;
+/// The longest time between two checks, in milliseconds. A node that has gained the duty, or lost the place, finds out that soon.
+const CHECK_MS_MAX: u64 = 20_000;
+
+/// The longest time between two attempts that fail, in milliseconds. Each may transfer the whole store.
+const RETRY_MS_MAX: u64 = 300_000;
 
 /// The time until the next attempt after a first failure, in milliseconds. It doubles with each further one.
 const RETRY_MS_MIN: usize = 5_000;
@@ -92,7 +95,8 @@ impl ScheduledBackups {
         let every_ms = self.schedule.every_ms;
         let checks = rare::bound("checks per backup", CHECKS_PER_BACKUP, 1) as u64;
         let first_retry_ms = rare::bound("backup retry", RETRY_MS_MIN, 10) as u64;
-        let pause_ms = (every_ms / checks).clamp(50, CHECK_MS_MAX);
+        let retry_ms_max = (every_ms / checks).clamp(50, RETRY_MS_MAX);
+        let pause_ms = retry_ms_max.min(CHECK_MS_MAX);
         // After a failure, nothing is taken over from earlier backups, which may be the reason.
         let (mut full, mut retry_ms) = (false, first_retry_ms);
         loop {
@@ -100,7 +104,7 @@ impl ScheduledBackups {
             let checked = contained(self.check(full)).await;
             full = checked.is_err();
             let wait_ms = if full {
-                retry_ms.min(pause_ms)
+                retry_ms.min(retry_ms_max)
             } else {
                 pause_ms
             };
@@ -155,6 +159,9 @@ impl ScheduledBackups {
             false => turn_ms(leader, membership, status.node, every_ms),
         };
         if due_ms.is_none_or(|due_ms| age_ms < due_ms) {
+            if age_ms < every_ms {
+                self.observer.up_to_date();
+            }
             return Ok(());
         }
         let began_us = self.clock.now_us();
@@ -167,6 +174,7 @@ impl ScheduledBackups {
         let deleted = self.store.prune(&name, self.schedule.keep).await?;
         self.observer.pruned(&name);
         self.observer.found_latest(manifest.time_ms());
+        self.observer.up_to_date();
         tracing::info!(
             revision = manifest.contents.revision,
             bytes = manifest.stored_bytes,

@@ -52,6 +52,7 @@ impl Ports<'_> {
             self.certificates.client.clone(),
         )
         .with_settings(self.settings)
+        .with_peers(self.directory.clone(), self.certificates.peer.clone())
         .with_health(self.health.clone(), self.timeline.clone())
     }
 

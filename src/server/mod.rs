@@ -15,7 +15,7 @@
 //! | [`http`] | HTTP API, probes |
 //! | `json` | etcd's protocol as JSON over HTTP |
 //! | [`metrics`] | Prometheus metrics |
-//! | `process_health` | certificates and backups, for the health report |
+//! | `process_health` | certificates, backups and resources, for the health report |
 //! | [`timeline`] | the charts and events that a node remembers |
 //! | `console` | a page for operators |
 

@@ -8,7 +8,9 @@ use std::{sync::Arc, time::Duration};
 
 use sisyphus_resp::RespServer;
 
-pub(super) use self::member_list::{OtherPeers, ask_peer};
+pub(super) use self::member_list::{
+    ANSWER_BYTES_MAX, OtherPeers, REPORT_PATH, ask, ask_peer, fetch,
+};
 use self::{client_filter::ClientFilter, http_only::HttpOnlyHandler, member_list::PeerHandler};
 use super::{
     certificates::Certificates,
@@ -218,6 +220,7 @@ impl Ports<'_> {
             members: ClusterService::new(frontend, self.directory.clone()),
             gateway,
             security: self.certificates.peer.clone(),
+            app: app.clone(),
         };
         ServerPort {
             tls,

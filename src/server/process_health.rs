@@ -1,37 +1,68 @@
-//! The parts of the [health report](crate::gateway::health) that the process knows beside its node: certificates and backups.
+//! The parts of the [health report](crate::gateway::health) that the process knows beside its node: certificates, backups and resources.
 
-use std::time::Duration;
+use std::{
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
-use super::{certificates::Certificates, metrics::BackupMetrics};
+use parking_lot::Mutex;
+
+use super::{
+    certificates::Certificates,
+    metrics::{BackupMetrics, Metrics, RecentSyncs},
+};
 use crate::{
+    backup::BackupError,
     config::BackupSchedule,
-    env::Clock,
-    gateway::health::{BackupAge, CertificateExpiry, ProcessFacts},
+    env::{Clock, ProcessUsage},
+    gateway::health::{ArchiveFacts, BackupFacts, CertificateExpiry, ProcessFacts},
+    lifecycle::BackupObserver,
     tls::TlsContext,
 };
 
-/// The interval at which the files of certificates are read again, even if no connection is opened.
-const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
+/// The interval at which the resources are measured, and the files of certificates are read again.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The sources of these facts.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ProcessHealth {
     ports: Vec<TlsContext>,
-    /// The results of the scheduled backups, and their interval in seconds.
-    backups: Option<(BackupMetrics, u64)>,
+    backups: Option<Arc<BackupResults>>,
+    syncs: Option<Arc<RecentSyncs>>,
+    /// The last measurement. Counting the open files takes too long for each report.
+    usage: Arc<Mutex<Option<ProcessUsage>>>,
+    data_dir: String,
+}
+
+/// The results of the scheduled backups of this node.
+#[derive(Debug)]
+pub(crate) struct BackupResults {
+    schedule: BackupSchedule,
+    metrics: BackupMetrics,
+    has_failed: AtomicBool,
+    has_archive_failed: AtomicBool,
 }
 
 impl ProcessHealth {
-    /// Follows the certificates of both ports, and the scheduled backups.
+    /// Follows the certificates of both ports, the scheduled backups, and the disk that `metrics` measures.
     pub fn new(
         certificates: &Certificates,
-        backups: Option<(&BackupMetrics, &BackupSchedule)>,
+        backups: Option<Arc<BackupResults>>,
+        metrics: &Metrics,
+        data_dir: &Path,
     ) -> Self {
         let ports = certificates.client.iter().chain(&certificates.peer.tls);
+        let data_dir = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned());
         ProcessHealth {
             ports: ports.cloned().collect(),
-            backups: backups
-                .map(|(metrics, schedule)| (metrics.clone(), schedule.every_ms / 1_000)),
+            backups,
+            syncs: Some(metrics.recent_syncs()),
+            usage: Arc::default(),
+            data_dir: data_dir.display().to_string(),
         }
     }
 
@@ -48,28 +79,71 @@ impl ProcessHealth {
             });
         ProcessFacts {
             certificates: certificates.collect(),
-            backup: self
-                .backups
-                .as_ref()
-                .map(|(metrics, interval_s)| BackupAge {
-                    latest_s: metrics.latest.get().unsigned_abs(),
-                    interval_s: *interval_s,
-                }),
+            backup: self.backups.as_deref().map(BackupResults::facts),
+            syncs: (self.syncs.as_deref().map(RecentSyncs::counts)).unwrap_or_default(),
+            usage: *self.usage.lock(),
+            data_dir: self.data_dir.clone(),
         }
     }
 
-    /// Returns the number of failed attempts to save a backup or its log.
-    pub fn backup_failures(&self) -> u64 {
-        (self.backups.as_ref()).map_or(0, |(metrics, _)| metrics.failures.get())
-    }
-
-    /// Keeps the certificates current. Peers seldom open a connection, so their port would not notice a renewal.
-    pub async fn follow_renewals(self, clock: Clock) {
-        while !self.ports.is_empty() {
-            clock.sleep(RELOAD_INTERVAL).await;
+    /// Keeps the resources and the certificates current. Peers seldom open a connection, so their port would not notice a renewal.
+    pub async fn refresh(self, clock: Clock) {
+        loop {
+            let usage = ProcessUsage::measure();
+            *self.usage.lock() = usage;
+            clock.sleep(REFRESH_INTERVAL).await;
             for port in &self.ports {
                 port.refresh().await;
             }
         }
+    }
+}
+
+impl BackupResults {
+    /// Creates the results of a schedule, and adds them to the metrics.
+    pub fn new(schedule: &BackupSchedule, metrics: &Metrics) -> Arc<Self> {
+        Arc::new(BackupResults {
+            schedule: schedule.clone(),
+            metrics: metrics.measure_backups(schedule),
+            has_failed: AtomicBool::new(false),
+            has_archive_failed: AtomicBool::new(false),
+        })
+    }
+
+    fn facts(&self) -> BackupFacts {
+        BackupFacts {
+            latest_s: self.metrics.latest.get().unsigned_abs(),
+            interval_s: self.schedule.every_ms / 1_000,
+            has_failed: self.has_failed.load(Relaxed),
+            archive: self.schedule.archive_log.then(|| ArchiveFacts {
+                until_s: self.metrics.log.get().unsigned_abs(),
+                has_failed: self.has_archive_failed.load(Relaxed),
+            }),
+        }
+    }
+}
+
+impl BackupObserver for BackupResults {
+    fn found_latest(&self, time_ms: u64) {
+        self.metrics.latest.set((time_ms / 1_000).cast_signed());
+    }
+
+    fn archived_until(&self, time_ms: u64) {
+        self.metrics.log.set((time_ms / 1_000).cast_signed());
+        self.has_archive_failed.store(false, Relaxed);
+    }
+
+    fn failed(&self, _: &BackupError) {
+        self.metrics.failures.inc();
+        self.has_failed.store(true, Relaxed);
+    }
+
+    fn archive_failed(&self, _: &BackupError) {
+        self.metrics.failures.inc();
+        self.has_archive_failed.store(true, Relaxed);
+    }
+
+    fn up_to_date(&self) {
+        self.has_failed.store(false, Relaxed);
     }
 }

@@ -8,7 +8,7 @@ use super::{
     metrics::Metrics,
     options::{SecurityOptions, Settings},
     ports::{OtherPeers, Ports, ask_peer},
-    process_health::ProcessHealth,
+    process_health::{BackupResults, ProcessHealth},
     self_signed,
     timeline::{NodeTimeline, ObservedNode},
 };
@@ -185,8 +185,8 @@ impl Server {
         };
         let node = local.node;
         let schedule = backups.as_ref().map(|(_, schedule)| schedule);
-        let backup_metrics = schedule.map(|schedule| metrics.measure_backups(schedule));
-        let health = ProcessHealth::new(&certificates, backup_metrics.as_ref().zip(schedule));
+        let results = schedule.map(|schedule| BackupResults::new(schedule, &metrics));
+        let health = ProcessHealth::new(&certificates, results.clone(), &metrics, &config.data_dir);
         let assembly = NodeAssembly {
             node_config: node_config(&config, &local),
             config: config.clone(),
@@ -202,11 +202,8 @@ impl Server {
                 zone: startup.zone.clone(),
             },
             backups: backups
-                .zip(backup_metrics)
-                .map(|((store, _), metrics)| BackupTarget {
-                    store,
-                    observer: Arc::new(metrics),
-                }),
+                .zip(results)
+                .map(|((store, _), observer)| BackupTarget { store, observer }),
             orchestrator: stateful_set,
         };
         let mut running = sisyphus_env::task::boxed(assembly.start()).await?;
@@ -219,7 +216,7 @@ impl Server {
             config.cluster.clone(),
             health.clone(),
         );
-        (running.tasks).spawn(health.clone().follow_renewals(clock.clone()));
+        (running.tasks).spawn(health.clone().refresh(clock.clone()));
         let timeline = NodeTimeline::load(own_disk.as_ref()).await;
         (running.tasks).spawn(timeline.clone().observe(ObservedNode {
             host: running.host.clone(),

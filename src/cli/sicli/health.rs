@@ -33,20 +33,12 @@ impl ClusterHealth {
         let mut health = ClusterHealth::default();
         for answer in answers.await {
             match answer {
-                Ok(report) => health.add(report),
+                Ok(report) => health.reports.push(report),
                 Err(reason) => health.failures.push(reason),
             }
         }
+        health.merged = HealthReport::merge(&health.reports).unwrap_or_default();
         health
-    }
-
-    fn add(&mut self, report: HealthReport) {
-        if self.reports.is_empty() {
-            self.merged = report.clone();
-        }
-        self.merged.add_findings(report.findings.clone());
-        self.merged.unknown.retain(|it| report.unknown.contains(it));
-        self.reports.push(report);
     }
 }
 

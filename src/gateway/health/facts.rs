@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use futures_util::future::join_all;
 
-use super::HealthReport;
+use super::{HealthReport, ProcessFacts, trends::TrendFacts};
 use crate::{
     Gateway, SHARD,
     node::{ShardStatus, SpaceStatus},
@@ -14,33 +14,6 @@ use crate::{
 
 /// The least time without a message after which a member is silent. It has four reports about space.
 const SILENCE_MIN: Duration = Duration::from_secs(2);
-
-/// The facts that the process has beside its node.
-#[derive(Clone, Debug, Default)]
-pub struct ProcessFacts {
-    /// The files with certificates that it uses.
-    pub certificates: Vec<CertificateExpiry>,
-    /// `None` without a schedule.
-    pub backup: Option<BackupAge>,
-}
-
-/// The end of the certificates in a file.
-#[derive(Clone, Debug)]
-pub struct CertificateExpiry {
-    /// The file.
-    pub file: String,
-    /// The last second of their validity, since 1970.
-    pub expires_s: u64,
-}
-
-/// The state of scheduled backups.
-#[derive(Clone, Copy, Debug)]
-pub struct BackupAge {
-    /// The time of the latest complete one in seconds since 1970; 0 if none is known.
-    pub latest_s: u64,
-    /// The time between two, in seconds.
-    pub interval_s: u64,
-}
 
 /// Everything from which a report follows.
 #[derive(Clone, Debug)]
@@ -61,6 +34,9 @@ pub(super) struct HealthFacts {
     /// The members with each alarm; 0 stands for none in particular.
     pub corrupt: BTreeSet<NodeId>,
     pub full: BTreeSet<NodeId>,
+    /// Those of `full` whose alarm an operator has raised.
+    pub full_by_hand: BTreeSet<NodeId>,
+    pub trends: TrendFacts,
     pub process: ProcessFacts,
 }
 
@@ -68,6 +44,8 @@ pub(super) struct HealthFacts {
 pub(super) struct MemberFacts {
     pub id: NodeId,
     pub name: String,
+    /// Its address for peers; `None` if a member that replaces it has taken that.
+    pub peer: Option<String>,
     pub has_started: bool,
     /// The time since its last message; `None` if this process has had none.
     pub heard: Option<Duration>,
@@ -79,6 +57,8 @@ pub(super) struct ShardFacts {
     pub membership: Membership,
     pub leader: LeaderKnowledge,
     pub is_disputed: bool,
+    /// The time for which all writes to it through this node have failed.
+    pub failing: Duration,
     /// This node's replica, if that votes or is of shard 0.
     pub own: Option<ShardStatus>,
 }
@@ -136,13 +116,17 @@ impl Gateway {
         let members = members.iter().map(|member| MemberFacts {
             id: member.id,
             name: member.name.clone(),
+            peer: member.peer.as_ref().map(ToString::to_string),
             has_started: member.started,
             heard: self.host.heard_from(member.id),
         });
+        let uptime = Duration::from_micros(self.clock.now_us() - self.started_us);
+        let trends = self.trends.lock().observe(&status.shards, uptime);
+        let system = status.shards.first();
         HealthFacts {
             node: status.node,
             now_s: self.wall_ms() / 1_000,
-            uptime: Duration::from_micros(self.clock.now_us() - self.started_us),
+            uptime,
             silence: self.absence().max(SILENCE_MIN),
             absence: self.absence(),
             members: members.collect(),
@@ -150,7 +134,9 @@ impl Gateway {
             failure: status.failure,
             disk: status.disk,
             corrupt: self.corruption_alarms(),
-            full: self.space_alarms(),
+            full: system.map(ShardStatus::space_alarms).unwrap_or_default(),
+            full_by_hand: system.map(|it| it.alarms.clone()).unwrap_or_default(),
+            trends,
             process,
         }
     }
@@ -167,6 +153,7 @@ impl Gateway {
                 None => LeaderKnowledge::Unasked,
             },
             is_disputed: self.host.is_disputed(id),
+            failing: (self.failures).duration(id, self.host.term(id), self.clock.now_us()),
             own: own.cloned(),
         };
         let system = replica(SHARD).map(|it| facts(SHARD, &it.roster.membership, Some(it)));

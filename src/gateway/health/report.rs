@@ -1,8 +1,10 @@
 //! The report, as it is sent in JSON.
 
-use std::{cmp::Reverse, fmt};
+use std::{cmp::Reverse, fmt, time::Duration};
 
 use serde::{Deserialize, Serialize};
+
+use crate::types::NodeId;
 
 /// The part of [`HealthReport::unknown`] that [`HealthReport::complete`] resolves.
 pub(super) const OTHERS_UNKNOWN: &str = "the certificates, disks and repairs of the other members";
@@ -63,7 +65,7 @@ pub struct HealthFinding {
 pub enum FindingKind {
     /// The node has stopped serving.
     NodeFailed,
-    /// A shard has no leader.
+    /// A shard has no leader, or this node reaches none.
     NoLeader,
     /// The alarm `CORRUPT` is active.
     Corrupt,
@@ -75,9 +77,9 @@ pub enum FindingKind {
     CertificateExpired,
     /// A member is not heard.
     MemberSilent,
-    /// A shard has lost voters, and cannot lose another.
+    /// A shard with several voters cannot lose another.
     AtRisk,
-    /// The alarm `NOSPACE` is active.
+    /// The alarm `NOSPACE` is active. It is critical while puts are refused.
     NoSpace,
     /// The disk is close to its reserve.
     DiskFilling,
@@ -91,6 +93,24 @@ pub enum FindingKind {
     CertificateExpiring,
     /// The scheduled backups have stopped.
     BackupOverdue,
+    /// Writes fail, and no other finding explains that.
+    WritesFailing,
+    /// The last attempt at a scheduled backup has failed.
+    BackupFailed,
+    /// The changes since the latest backup are not archived.
+    ArchiveStopped,
+    /// A member that seems to run has sent no report.
+    MemberUnknown,
+    /// The syncs of the log are slow.
+    SlowDisk,
+    /// The leader changes often.
+    FrequentElections,
+    /// The number of voters stays even.
+    EvenVoters,
+    /// The process is near its limit of memory.
+    MemoryHigh,
+    /// The process is near its limit of open files.
+    OpenFilesHigh,
     /// A kind of a later release.
     #[serde(other)]
     Other,
@@ -110,19 +130,31 @@ pub struct ShardQuorum {
     pub spare: i64,
 }
 
+/// The answer of another member to a question.
+#[derive(Clone, Debug)]
+pub struct MemberAnswer<T> {
+    /// The member.
+    pub id: NodeId,
+    /// The words by which messages name it.
+    pub name: String,
+    /// The answer, or the reason why there is none.
+    pub answer: Result<T, String>,
+}
+
 impl FindingKind {
-    /// The kinds of this release that are critical.
-    const CRITICAL: [FindingKind; 6] = [
+    /// The kinds of this release that are always critical.
+    const CRITICAL: [FindingKind; 7] = [
         Self::NodeFailed,
         Self::NoLeader,
         Self::Corrupt,
         Self::Disputed,
         Self::LogConflict,
         Self::CertificateExpired,
+        Self::WritesFailing,
     ];
 
-    /// Those that are warnings.
-    const WARNINGS: [FindingKind; 9] = [
+    /// The other kinds that a node finds by itself.
+    const WARNINGS: [FindingKind; 16] = [
         Self::MemberSilent,
         Self::AtRisk,
         Self::NoSpace,
@@ -132,14 +164,23 @@ impl FindingKind {
         Self::Lag,
         Self::CertificateExpiring,
         Self::BackupOverdue,
+        Self::BackupFailed,
+        Self::ArchiveStopped,
+        Self::SlowDisk,
+        Self::FrequentElections,
+        Self::EvenVoters,
+        Self::MemoryHigh,
+        Self::OpenFilesHigh,
     ];
 
-    /// Returns all kinds of this release.
-    pub fn all() -> impl Iterator<Item = FindingKind> {
-        Self::CRITICAL.into_iter().chain(Self::WARNINGS)
+    /// Returns the kinds that a node finds without asking others, each with every severity that it can have.
+    pub fn all() -> impl Iterator<Item = (FindingKind, Severity)> {
+        let kinds = Self::CRITICAL.into_iter().chain(Self::WARNINGS);
+        let usual = kinds.map(|kind| (kind, kind.severity()));
+        usual.chain([(Self::NoSpace, Severity::Critical)])
     }
 
-    /// Returns its urgency.
+    /// Returns its usual urgency.
     pub fn severity(self) -> Severity {
         if Self::CRITICAL.contains(&self) {
             Severity::Critical
@@ -150,8 +191,8 @@ impl FindingKind {
 
     /// Returns true if each node finds it by itself, from the state of the cluster. The others concern one node's disk, files or links.
     fn is_known_to_all(self) -> bool {
-        use FindingKind::{AtRisk, BackupOverdue, Corrupt, NoLeader, NoSpace};
-        matches!(self, NoLeader | Corrupt | AtRisk | NoSpace | BackupOverdue)
+        use FindingKind::{AtRisk, Corrupt, NoLeader, NoSpace};
+        matches!(self, NoLeader | Corrupt | AtRisk | NoSpace)
     }
 }
 
@@ -183,6 +224,25 @@ impl HealthFinding {
         }
     }
 
+    /// Names the member that it concerns; 0 stands for none.
+    pub(super) fn on(self, member: NodeId) -> Self {
+        let member = Some(member.0).filter(|id| *id != 0);
+        HealthFinding { member, ..self }
+    }
+
+    pub(super) fn lasting(self, time: Duration) -> Self {
+        let for_seconds = Some(time.as_secs());
+        HealthFinding {
+            for_seconds,
+            ..self
+        }
+    }
+
+    /// Returns true if it is critical, and names a cause of writes that get no answer.
+    pub(super) fn explains_failed_writes(&self) -> bool {
+        matches!(self.kind, FindingKind::NoLeader | FindingKind::Disputed)
+    }
+
     /// Returns true if two findings are about the same fault, whoever reports them and whenever.
     pub fn is_same(&self, other: &HealthFinding) -> bool {
         let subject = |it: &HealthFinding| (it.kind, it.member, it.shard);
@@ -196,36 +256,78 @@ impl HealthReport {
         self.findings.iter().filter(move |it| it.kind == kind)
     }
 
-    /// Adds those findings of another node that this report lacks.
-    pub fn add_findings(&mut self, others: impl IntoIterator<Item = HealthFinding>) {
+    /// Adds those findings of another node that this report lacks, or has with less urgency.
+    pub(super) fn add_findings(&mut self, others: impl IntoIterator<Item = HealthFinding>) {
         // A node may have several certificates that expire, so its own findings are not compared with each other.
-        let is_new = |other: &HealthFinding| !self.findings.iter().any(|it| it.is_same(other));
-        let new = Vec::from_iter(others.into_iter().filter(is_new));
+        let mut new = Vec::from_iter(others);
+        let covers = |one: &HealthFinding, other: &HealthFinding| {
+            one.is_same(other) && one.severity >= other.severity
+        };
+        new.retain(|other| !self.findings.iter().any(|own| covers(own, other)));
+        (self.findings).retain(|own| !new.iter().any(|other| covers(other, own)));
         self.findings.extend(new);
         (self.findings).sort_by_key(|it| (Reverse(it.severity), it.kind));
         self.severity = self.findings.first().map_or(Severity::Ok, |it| it.severity);
     }
 
-    /// Completes the report with what only the other members know. Each comes with its name, and with its own report or the reason
-    /// why there is none. A member that this node does not hear may be cut off, so whom it misses does not count.
-    pub fn complete(&mut self, others: Vec<(String, Result<HealthReport, String>)>) {
+    /// Returns true if its member hears a majority of the system group.
+    fn has_majority(&self) -> bool {
+        self.shards.first().is_some_and(|it| it.spare >= 0)
+    }
+
+    /// Returns true if it has the finding that a member is not heard.
+    pub fn misses(&self, member: NodeId) -> bool {
+        let mut silent = self.of_kind(FindingKind::MemberSilent);
+        silent.any(|it| it.member == Some(member.0))
+    }
+
+    /// Completes the report with what only the other members know. A member that this node does not hear may be cut off, so whom it
+    /// misses does not count.
+    pub fn complete(&mut self, others: Vec<MemberAnswer<HealthReport>>) {
         self.unknown.retain(|text| text != OTHERS_UNKNOWN);
-        let silent = Vec::from_iter(self.of_kind(FindingKind::MemberSilent).map(|it| it.member));
-        for (name, report) in others {
-            let report = match report {
-                Ok(report) => report,
+        let silent = Vec::from_iter(others.iter().map(|it| self.misses(it.id)));
+        for (MemberAnswer { id, name, answer }, is_silent) in others.into_iter().zip(silent) {
+            match answer {
+                Ok(report) => {
+                    let counts = |it: &HealthFinding| match it.kind {
+                        FindingKind::MemberSilent => !is_silent,
+                        kind => !kind.is_known_to_all(),
+                    };
+                    self.add_findings(report.findings.into_iter().filter(counts));
+                }
                 Err(reason) => {
                     let what = format!("the certificates, disk and repairs of {name}: {reason}");
                     self.unknown.push(what);
-                    continue;
+                    let cause = format!("the health of {name} is unknown: it has sent no report");
+                    let remedy = format!(
+                        "check that {name} runs, and that its peer port accepts new connections"
+                    );
+                    let finding = HealthFinding::new(FindingKind::MemberUnknown, cause, remedy);
+                    self.add_findings((!is_silent).then(|| finding.on(id)));
                 }
-            };
-            let is_heard = !silent.contains(&Some(report.member));
-            let counts = |it: &HealthFinding| match it.kind {
-                FindingKind::MemberSilent => is_heard,
-                kind => !kind.is_known_to_all(),
-            };
-            self.add_findings(report.findings.into_iter().filter(counts));
+            }
         }
+    }
+
+    /// Merges the complete reports of several members; `None` if there are none. If some of them hear a majority, the others are cut
+    /// off, and whom they miss does not count. A member with a report of its own is not unknown.
+    pub fn merge(reports: &[HealthReport]) -> Option<HealthReport> {
+        let connected = reports.iter().find(|it| it.has_majority());
+        let mut merged = HealthReport {
+            findings: Vec::new(),
+            ..connected.or(reports.first())?.clone()
+        };
+        let has_report = |member| reports.iter().any(|it| Some(it.member) == member);
+        for report in reports {
+            let is_cut_off = connected.is_some() && !report.has_majority();
+            let counts = |it: &&HealthFinding| match it.kind {
+                FindingKind::MemberSilent | FindingKind::AtRisk => !is_cut_off,
+                FindingKind::MemberUnknown => !is_cut_off && !has_report(it.member),
+                _ => true,
+            };
+            merged.add_findings(report.findings.iter().filter(counts).cloned());
+            merged.unknown.retain(|it| report.unknown.contains(it));
+        }
+        Some(merged)
     }
 }

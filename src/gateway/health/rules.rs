@@ -3,27 +3,33 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use super::{
-    CertificateExpiry, FindingKind, HealthFinding, HealthReport, ShardQuorum,
+    FindingKind, HealthFinding, HealthReport, Severity, ShardQuorum,
     facts::{HealthFacts, LeaderKnowledge, MemberFacts, ShardFacts},
     report::OTHERS_UNKNOWN,
+    trends::ELECTIONS_WINDOW,
 };
 use crate::{
     SHARD,
     cluster::member_label,
-    node::ShardStatus,
+    raft::Aim,
     types::{NodeId, ShardId},
 };
 
-/// The time before its end from which on a certificate is a finding, in seconds.
-const CERTIFICATE_NOTICE_S: u64 = 7 * DAY_S;
-const DAY_S: u64 = 24 * HOUR_S;
-const HOUR_S: u64 = 60 * 60;
+/// The least time for which writes must fail to be a finding. It is longer than a failover.
+const FAILING_MIN: Duration = Duration::from_secs(3);
 
-/// The number of entries by which a member may be behind its leader.
-const LAG_ENTRIES_MAX: u64 = 5_000;
+/// The number of elections that may happen within [`ELECTIONS_WINDOW`].
+const ELECTIONS_MAX: usize = 3;
 
-/// The number of intervals after which a scheduled backup is overdue.
-const BACKUP_INTERVALS_MAX: u64 = 2;
+/// The time for which an even number of voters may be a step of a planned change.
+const EVEN_VOTERS_MAX: Duration = Duration::from_secs(30 * 60);
+
+/// The remedy for a disk that is nearly full.
+pub(super) const FREE_SPACE: &str =
+    "enlarge the disk, or delete keys and run `sicli compact latest`";
+
+/// The remedy for too few voters.
+const ADD_NODE: &str = "add a node: see docs/membership.md#add-a-node";
 
 impl HealthFacts {
     /// Returns the report.
@@ -51,6 +57,11 @@ impl HealthFacts {
                     findings.extend(self.of_replica(shard));
                     report.shards.push(quorum);
                 }
+                findings.extend(self.of_elections());
+                findings.extend(self.of_even_voters());
+                if !findings.iter().any(HealthFinding::explains_failed_writes) {
+                    findings.extend(self.shards.iter().filter_map(|it| self.of_writes(it)));
+                }
                 report.unknown = self.unknown();
             }
         }
@@ -65,7 +76,7 @@ impl HealthFacts {
         (id != self.node && time >= self.silence).then_some(time)
     }
 
-    fn name(&self, id: NodeId) -> String {
+    pub(super) fn name(&self, id: NodeId) -> String {
         let member = self.members.iter().find(|it| it.id == id);
         member_label(id, member.map_or("", |it| &it.name))
     }
@@ -82,13 +93,39 @@ impl HealthFacts {
             false => format!("{name} is a member, but has never started"),
         };
         let mut remedy = "start it, or look for `not connected` in its log".to_owned();
-        // A removal needs the majority of each shard.
+        // A change of members needs the majority of each shard.
         if self.shards.iter().all(|it| self.quorum(it).spare >= 0) {
-            let id = member.id.0;
-            remedy += &format!("; if it is gone for good, run `sicli cluster remove {id}`");
+            remedy += &format!("; if it is gone for good, {}", self.succession(member));
         }
         let finding = HealthFinding::new(FindingKind::MemberSilent, cause, remedy);
         Some(finding.on(member.id).lasting(time))
+    }
+
+    /// Returns the way to do without a member. A voter is replaced, because its removal would cost a tolerated failure.
+    fn succession(&self, member: &MemberFacts) -> String {
+        let groups = || self.shards.iter().map(|it| &it.membership);
+        let mut learners = groups().flat_map(|it| &it.learners);
+        if let Some((next, _)) = learners.find(|(_, aim)| **aim == Aim::Replace(member.id)) {
+            return format!("start {}, which replaces it", self.name(*next));
+        }
+        // `sicli` writes and reads the random ids of etcd in hexadecimal.
+        let id = match member.id.0 {
+            id if u32::try_from(id).is_ok() => id.to_string(),
+            id => format!("{id:x}"),
+        };
+        if !groups().any(|it| it.is_voter(member.id)) {
+            return format!("run `sicli cluster remove {id}`");
+        }
+        let is_word = |name: &&str| {
+            name.starts_with(char::is_alphanumeric)
+                && (name.chars()).all(|it| it.is_alphanumeric() || "-_.".contains(it))
+        };
+        let name = Some(&member.name[..]).filter(is_word);
+        let name = name.map_or_else(|| format!("successor-of-{id}"), str::to_owned);
+        let peer = member.peer.as_deref().unwrap_or("HOST:PORT");
+        format!(
+            "run `sicli cluster replace {id} {name} {peer}`, or the same with a new address, and start the new node as it says"
+        )
     }
 
     fn of_alarms(&self) -> impl Iterator<Item = HealthFinding> {
@@ -102,18 +139,32 @@ impl HealthFacts {
                 ),
             };
             let remedy =
-                "follow docs/runbooks.md#sisyphusreplicasdiverged, then run `etcdctl alarm disarm`";
+                "follow docs/runbooks.md#sisyphusreplicasdiverged, then run `sicli alarm disarm`";
             HealthFinding::new(FindingKind::Corrupt, cause, remedy).on(*id)
         });
-        let full = self.full.iter().map(|id| {
-            let cause = match id.0 {
-                0 => "the alarm NOSPACE is active for all members".to_owned(),
-                _ => format!("the alarm NOSPACE is active for {}", self.name(*id)),
-            };
-            let remedy = "enlarge the disk, or delete keys and run `sicli compact`; `etcdctl alarm disarm` ends an alarm that was raised by hand";
-            HealthFinding::new(FindingKind::NoSpace, cause, remedy).on(*id)
-        });
-        corrupt.chain(full)
+        corrupt.chain(self.full.iter().map(|id| self.of_space_alarm(*id)))
+    }
+
+    /// An alarm that was raised by hand stops all puts. That of a disk stops them if a shard needs the disk for its majority.
+    fn of_space_alarm(&self, id: NodeId) -> HealthFinding {
+        let has_space = |id| !self.full.contains(&id) && self.silent_for(id).is_none();
+        let mut groups = self.shards.iter().map(|it| &it.membership);
+        let is_needed = groups.any(|it| it.is_voter(id) && !it.has_quorum(has_space));
+        let is_by_hand = self.full_by_hand.contains(&id);
+        let cause = match id.0 {
+            0 => "the alarm NOSPACE is active for all members".to_owned(),
+            _ => format!("the alarm NOSPACE is active for {}", self.name(id)),
+        };
+        let remedy = match is_by_hand {
+            true => "it was raised by hand: end it with `sicli alarm disarm`",
+            false => FREE_SPACE,
+        };
+        let mut finding = HealthFinding::new(FindingKind::NoSpace, cause, remedy).on(id);
+        if is_by_hand || is_needed {
+            finding.severity = Severity::Critical;
+            finding.cause += ", and puts are refused";
+        }
+        finding
     }
 
     /// Returns the voters of a shard, as far as this node hears them.
@@ -140,13 +191,7 @@ impl HealthFacts {
     }
 
     fn of_quorum(&self, shard: &ShardFacts, quorum: &ShardQuorum) -> Option<HealthFinding> {
-        let subject = match shard.id {
-            SHARD => "the cluster".to_owned(),
-            ShardId(id) => format!("shard {id}"),
-        };
-        let voters = quorum.voters.len();
-        let heard = voters - quorum.silent.len();
-        let silent = self.names(&quorum.silent);
+        let subject = subject(shard.id);
         let (is_lost, time) = match shard.leader {
             LeaderKnowledge::Present => (false, None),
             LeaderKnowledge::Missing(time) => {
@@ -156,29 +201,16 @@ impl HealthFacts {
             LeaderKnowledge::Unanswered => (true, None),
         };
         let mut finding = if is_lost {
-            let cause = format!(
-                "{subject} has no leader, and takes no writes; {heard} of {voters} voters are heard"
-            );
-            let remedy = match shard.id {
-                _ if quorum.spare >= 0 => {
-                    "look in the voters' logs for `not connected`, a damaged replica or a slow disk"
-                        .to_owned()
-                }
-                // That command needs a replica, and a majority in shard 0.
-                ShardId(id @ 1..) if heard > 0 && self.has_system_majority() => {
-                    format!("start {silent}; if they are lost, see `sicli shard recover {id}`")
-                }
-                _ => format!(
-                    "start {silent}; if they are lost, see docs/recovery.md#permanent-loss-of-the-majority"
-                ),
-            };
-            HealthFinding::new(FindingKind::NoLeader, cause, remedy)
-        } else if quorum.spare <= 0 && heard < voters {
-            let cause = format!(
-                "the next failure of a voter stops {subject}; {heard} of {voters} voters are heard"
-            );
+            self.of_lost_leader(shard.id, quorum)
+        } else if quorum.spare <= 0 && !quorum.silent.is_empty() {
+            let heard = heard_voters(quorum);
+            let cause = format!("the next failure of a voter stops {subject}; {heard}");
+            let silent = self.names(&quorum.silent);
             let remedy = format!("stop no other node, and start or replace {silent}");
             HealthFinding::new(FindingKind::AtRisk, cause, remedy)
+        } else if shard.membership.voters.len() == 2 {
+            let cause = format!("the next failure of a voter stops {subject}, which has only two");
+            HealthFinding::new(FindingKind::AtRisk, cause, ADD_NODE)
         } else {
             return None;
         };
@@ -187,76 +219,85 @@ impl HealthFacts {
         Some(finding)
     }
 
-    /// Returns the findings about this node's replica of a shard, and about its followers.
-    fn of_replica(&self, shard: &ShardFacts) -> Vec<HealthFinding> {
-        let Some(own) = &shard.own else {
-            return Vec::new();
+    /// Only a node that is in contact with the system group can speak for a whole shard.
+    fn of_lost_leader(&self, shard: ShardId, quorum: &ShardQuorum) -> HealthFinding {
+        let (subject, own) = (subject(shard), self.name(self.node));
+        let (heard, silent) = (heard_voters(quorum), self.names(&quorum.silent));
+        let is_led = |it: &ShardFacts| it.id == SHARD && it.leader == LeaderKnowledge::Present;
+        let is_apart = !self.has_system_majority();
+        let mut cause = match !is_apart && self.shards.iter().any(is_led) {
+            true => format!("{subject} has no leader, and takes no writes; {heard}"),
+            false => format!("{own} reaches no leader of {subject}, and takes no writes; {heard}"),
         };
-        let id = shard.id.0;
-        let replica = format!("the replica of shard {id} on {}", self.name(self.node));
-        let mut found = Vec::from_iter(state_of(own, &replica).map(|it| it.on(self.node)));
-        if shard.is_disputed {
-            let cause = format!("the replicas of shard {id} differ, and no majority agrees");
-            let remedy = format!(
-                "start the missing members, or choose the data with `sicli cluster keep-replica MEMBER --shard {id}`"
-            );
-            found.push(HealthFinding::new(FindingKind::Disputed, cause, remedy));
-        }
-        for (member, follower) in &own.followers {
-            let lag = follower.lag_entries;
-            if follower.is_reachable && lag > LAG_ENTRIES_MAX && shard.membership.is_voter(*member)
-            {
-                let cause = format!(
-                    "{} is {lag} entries behind in shard {id}",
-                    self.name(*member)
-                );
-                let remedy =
-                    "if it does not catch up, check its disk and its network with `sicli doctor`";
-                found.push(HealthFinding::new(FindingKind::Lag, cause, remedy).on(*member));
+        let recovery = "see docs/recovery.md#permanent-loss-of-the-majority";
+        let remedy = match shard {
+            _ if quorum.spare >= 0 => {
+                "look in the voters' logs for `not connected`, a damaged replica or a slow disk"
+                    .to_owned()
             }
-        }
-        found.iter_mut().for_each(|it| it.shard = Some(id));
-        found
-    }
-
-    /// Returns the findings about this node's certificates, its disk and its backups.
-    fn of_process(&self) -> Vec<HealthFinding> {
-        let certificates = self.process.certificates.iter();
-        let certificates = certificates.filter_map(|it| it.finding(self.now_s));
-        let mut found = Vec::from_iter(certificates.map(|it| it.on(self.node)));
-        let reserve = self.disk.reserve_bytes;
-        let free = self
-            .disk
-            .free_bytes
-            .filter(|_| !self.full.contains(&self.node));
-        if let Some(free) = free.filter(|free| *free < reserve.saturating_mul(2)) {
-            let cause = format!(
-                "{} has {} MiB of free disk space, and refuses puts below {} MiB",
-                self.name(self.node),
-                free >> 20,
-                reserve >> 20
-            );
-            let remedy = "enlarge the disk, or delete keys and run `sicli compact`";
-            found.push(HealthFinding::new(FindingKind::DiskFilling, cause, remedy).on(self.node));
-        }
-        found.extend(self.of_backups());
-        found
-    }
-
-    fn of_backups(&self) -> Option<HealthFinding> {
-        let backup = self.process.backup?;
-        let (age_s, cause) = match backup.latest_s {
-            0 => (self.uptime.as_secs(), "no scheduled backup is complete"),
-            latest_s => (
-                self.now_s.saturating_sub(latest_s),
-                "the latest backup is older than twice its interval",
-            ),
+            _ if is_apart => {
+                cause += &format!(": {own} is cut off, or the others are down");
+                format!(
+                    "ask the other members; if they serve, look for `not connected` in the log of {own}; otherwise start \
+                     {silent}; only if they are lost, {recovery}"
+                )
+            }
+            // That command needs a replica.
+            ShardId(id) if quorum.silent.len() < quorum.voters.len() => {
+                format!("start {silent}; if they are lost, see `sicli shard recover {id}`")
+            }
+            _ => format!("start {silent}; if they are lost, {recovery}"),
         };
-        let remedy =
-            "look for `backup` in the leader's log, and check the place with `sicli backup list`";
-        let finding = HealthFinding::new(FindingKind::BackupOverdue, cause.to_owned(), remedy);
-        let is_overdue = age_s > backup.interval_s.saturating_mul(BACKUP_INTERVALS_MAX);
-        is_overdue.then(|| finding.lasting(Duration::from_secs(age_s)))
+        HealthFinding::new(FindingKind::NoLeader, cause, remedy)
+    }
+
+    /// Returns the finding that a shard takes no writes, from their failures or from a log that does not advance.
+    fn of_writes(&self, shard: &ShardFacts) -> Option<HealthFinding> {
+        let patience = (2 * self.absence).max(FAILING_MIN);
+        let (subject, own) = (subject(shard.id), self.name(self.node));
+        let stuck = self.trends.stuck.get(&shard.id).copied();
+        let (time, cause) = if let Some(time) = stuck.filter(|time| *time >= patience) {
+            (
+                time,
+                format!("{own} leads {subject}, and completes none of its writes"),
+            )
+        } else if shard.failing >= patience {
+            (
+                shard.failing,
+                format!("all writes to {subject} through {own} fail"),
+            )
+        } else {
+            return None;
+        };
+        let remedy = format!(
+            "check the disks of {own} and the leader, and whether their links pass large packets: see \
+             docs/runbooks.md#sisyphuswritesfailing"
+        );
+        let mut finding = HealthFinding::new(FindingKind::WritesFailing, cause, remedy);
+        finding.shard = Some(shard.id.0);
+        Some(finding.on(self.node).lasting(time))
+    }
+
+    fn of_elections(&self) -> Option<HealthFinding> {
+        let (count, minutes) = (self.trends.elections, ELECTIONS_WINDOW.as_secs() / 60);
+        (count > ELECTIONS_MAX).then(|| {
+            let cause = format!("the leader has changed {count} times within {minutes} minutes");
+            let remedy = "unless nodes were restarted, check disks and network: see docs/runbooks.md#sisyphuselections";
+            HealthFinding::new(FindingKind::FrequentElections, cause, remedy)
+        })
+    }
+
+    /// Two voters are a finding at once, of another kind.
+    fn of_even_voters(&self) -> Option<HealthFinding> {
+        let time = self.trends.even_voters?;
+        let voters = self.shards.first()?.membership.voters.len();
+        (voters > 2 && time >= EVEN_VOTERS_MAX).then(|| {
+            let cause = format!(
+                "{voters} voters tolerate no more failures than {}",
+                voters - 1
+            );
+            HealthFinding::new(FindingKind::EvenVoters, cause, ADD_NODE).lasting(time)
+        })
     }
 
     fn unknown(&self) -> Vec<String> {
@@ -289,73 +330,18 @@ impl HealthFacts {
     }
 }
 
-/// Returns the gravest finding about the state of a `replica`.
-fn state_of(own: &ShardStatus, replica: &str) -> Option<HealthFinding> {
-    let raft = &own.raft;
-    let waiting = "keep the other nodes running until that is complete";
-    // A leader remembers a conflict for its whole term. The follower counts as unreachable only until it is repaired.
-    let is_repaired = !own.followers.is_empty() && own.followers.values().all(|it| it.is_reachable);
-    Some(if raft.conflict.is_some() && !is_repaired {
-        let cause = format!(
-            "{replica} and another one disagree on a committed entry: a disk has lost data"
-        );
-        HealthFinding::new(
-            FindingKind::LogConflict,
-            cause,
-            "follow docs/runbooks.md#sisyphusdatadamaged",
-        )
-    } else if let Some(damage) = &own.damage {
-        HealthFinding::new(
-            FindingKind::Repair,
-            format!("{replica} is being replaced: {damage}"),
-            waiting,
-        )
-    } else if raft.recovering {
-        let cause = format!("{replica} does not vote until a leader has restored its log");
-        HealthFinding::new(FindingKind::Repair, cause, waiting)
-    } else if raft.is_stalled {
-        let cause = format!("{replica} applies no entries: its disk is full, or does not respond");
-        HealthFinding::new(
-            FindingKind::Stalled,
-            cause,
-            "check the disk with `sicli doctor --data-dir DIR`",
-        )
-    } else {
-        return None;
-    })
-}
-
-impl CertificateExpiry {
-    /// Returns the finding at a time in seconds since 1970; `None` while the end is far.
-    pub fn finding(&self, now_s: u64) -> Option<HealthFinding> {
-        let file = &self.file;
-        let remedy = "renew it; a node reads the new file without a restart";
-        let Some(left_s) = self.expires_s.checked_sub(now_s) else {
-            let cause = format!("a certificate in {file} has expired");
-            let finding = HealthFinding::new(FindingKind::CertificateExpired, cause, remedy);
-            return Some(finding.lasting(Duration::from_secs(now_s - self.expires_s)));
-        };
-        let cause = format!(
-            "a certificate in {file} expires within {} h",
-            left_s.div_ceil(HOUR_S)
-        );
-        let finding = HealthFinding::new(FindingKind::CertificateExpiring, cause, remedy);
-        (left_s < CERTIFICATE_NOTICE_S).then_some(finding)
+/// Returns the words for a shard. Shard 0 stands for the cluster, which depends on it.
+fn subject(shard: ShardId) -> String {
+    match shard {
+        SHARD => "the cluster".to_owned(),
+        ShardId(id) => format!("shard {id}"),
     }
 }
 
-impl HealthFinding {
-    /// Names the member that it concerns; 0 stands for none.
-    fn on(self, member: NodeId) -> Self {
-        let member = Some(member.0).filter(|id| *id != 0);
-        HealthFinding { member, ..self }
-    }
-
-    fn lasting(self, time: Duration) -> Self {
-        let for_seconds = Some(time.as_secs());
-        HealthFinding {
-            for_seconds,
-            ..self
-        }
-    }
+fn heard_voters(quorum: &ShardQuorum) -> String {
+    let voters = quorum.voters.len();
+    format!(
+        "{} of {voters} voters are heard",
+        voters - quorum.silent.len()
+    )
 }

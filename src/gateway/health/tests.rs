@@ -8,7 +8,8 @@ use super::{
     *,
 };
 use crate::{
-    raft::Membership,
+    env::ProcessUsage,
+    raft::{Aim, Membership},
     types::{NodeId, ShardId},
 };
 
@@ -20,6 +21,7 @@ fn five_nodes(down: &[u64]) -> HealthFacts {
     let member = |id| MemberFacts {
         id: NodeId(id),
         name: format!("node-{id}"),
+        peer: Some(format!("db{id}:2380")),
         has_started: true,
         heard: Some(MINUTE * u32::from(down.contains(&id))),
     };
@@ -28,6 +30,7 @@ fn five_nodes(down: &[u64]) -> HealthFacts {
         membership: Membership::of_voters((first..=5).map(NodeId)),
         leader,
         is_disputed: false,
+        failing: Duration::ZERO,
         own: None,
     };
     HealthFacts {
@@ -45,6 +48,8 @@ fn five_nodes(down: &[u64]) -> HealthFacts {
         disk: Default::default(),
         corrupt: Default::default(),
         full: Default::default(),
+        full_by_hand: Default::default(),
+        trends: Default::default(),
         process: ProcessFacts::default(),
     }
 }
@@ -81,7 +86,7 @@ fn each_shard_is_judged_by_its_own_voters() {
 fn a_remedy_names_only_commands_that_can_succeed() {
     let commands = |down| {
         let findings = five_nodes(down).judge().findings;
-        ["cluster remove", "shard recover"]
+        ["cluster replace", "shard recover"]
             .map(|command| findings.iter().any(|it| it.remedy.contains(command)))
     };
     assert_eq!(commands(&[3]), [true, false]);
@@ -160,35 +165,195 @@ fn a_certificate_is_a_finding_from_a_week_before_its_end() {
     assert_eq!(kind(NOW_S - 1), Some(CertificateExpired));
 }
 
-#[test]
-fn a_backup_is_overdue_after_two_intervals() {
-    let is_overdue = |latest_s, interval_s| {
-        let mut facts = five_nodes(&[]);
-        facts.process.backup = Some(BackupAge {
-            latest_s,
-            interval_s,
-        });
-        found(&facts) == [(BackupOverdue, None, None)]
+/// Returns the kinds of findings after a change of backups that are hourly, and up to date.
+fn with_backups(change: impl FnOnce(&mut BackupFacts, &mut HealthFacts)) -> Vec<FindingKind> {
+    let mut facts = five_nodes(&[]);
+    let mut backup = BackupFacts {
+        latest_s: NOW_S,
+        interval_s: 3_600,
+        has_failed: false,
+        archive: None,
     };
-    assert!(!is_overdue(NOW_S - 200, 100) && is_overdue(NOW_S - 201, 100));
-    assert!(!is_overdue(0, 60) && is_overdue(0, 59));
+    change(&mut backup, &mut facts);
+    facts.process.backup = Some(backup);
+    found(&facts).into_iter().map(|it| it.0).collect()
+}
+
+#[test]
+fn a_backup_is_a_finding_if_it_fails_or_is_missing() {
+    assert_eq!(with_backups(|it, _| it.has_failed = true), [BackupFailed]);
+    assert_eq!(with_backups(|it, _| it.latest_s -= 7_200), []);
+    assert_eq!(with_backups(|it, _| it.latest_s -= 7_201), [BackupOverdue]);
+    let none_after = |uptime| with_backups(|it, node| (it.latest_s, node.uptime) = (0, uptime));
+    assert_eq!(none_after(MINUTE / 2), []);
+    assert_eq!(none_after(MINUTE), [BackupOverdue]);
+}
+
+#[test]
+fn the_leader_answers_for_the_archive() {
+    let is_stopped = |until_s, has_failed, leading| {
+        let kinds = with_backups(|backup, facts| {
+            backup.archive = Some(ArchiveFacts {
+                until_s,
+                has_failed,
+            });
+            facts.trends.leading = leading;
+        });
+        kinds == [ArchiveStopped]
+    };
+    assert!(!is_stopped(NOW_S - 10, false, Some(MINUTE)));
+    assert!(is_stopped(NOW_S - 10, true, Some(MINUTE)));
+    assert!(is_stopped(NOW_S - 60, false, Some(MINUTE)));
+    assert!(is_stopped(0, false, Some(MINUTE)), "it has never begun");
+    assert!(!is_stopped(0, false, Some(MINUTE / 2)) && !is_stopped(0, true, None));
+}
+
+#[test]
+fn a_lack_of_space_is_critical_while_puts_are_refused() {
+    let severity = |down: &[u64], full: &[u64], by_hand: &[u64]| {
+        let mut facts = five_nodes(down);
+        facts.full = full.iter().chain(by_hand).copied().map(NodeId).collect();
+        facts.full_by_hand = by_hand.iter().copied().map(NodeId).collect();
+        facts.judge().severity
+    };
+    assert_eq!(severity(&[], &[1, 3], &[]), Severity::Warning);
+    assert_eq!(severity(&[], &[3, 4], &[]), Severity::Critical, "shard 1");
+    assert_eq!(severity(&[4], &[3], &[]), Severity::Critical);
+    assert_eq!(severity(&[], &[], &[2]), Severity::Critical);
+    assert_eq!(severity(&[], &[], &[0]), Severity::Critical);
+}
+
+#[test]
+fn failing_writes_are_critical_without_a_known_cause() {
+    let mut facts = five_nodes(&[]);
+    facts.shards[1].failing = facts.absence;
+    facts.trends.stuck.insert(ShardId(0), facts.absence);
+    assert_eq!(found(&facts), []);
+    facts.shards[1].failing = MINUTE;
+    facts.trends.stuck.insert(ShardId(0), MINUTE);
+    let failing = [0, 1].map(|shard| (WritesFailing, Some(1), Some(shard)));
+    assert_eq!(found(&facts), failing);
+    assert_eq!(facts.judge().severity, Severity::Critical);
+    facts.shards[1].leader = LeaderKnowledge::Unanswered;
+    assert_eq!(found(&facts), [(NoLeader, None, Some(1))]);
+}
+
+#[test]
+fn failures_count_until_a_success_a_new_term_or_a_quiet_time() {
+    let (writes, shard) = (FailedWrites::default(), ShardId(1));
+    let us = |seconds: u64| seconds * 1_000_000;
+    let seconds = |term, now_s| writes.duration(shard, term, us(now_s)).as_secs();
+    writes.fail(shard, 7, us(10), us(12));
+    writes.fail(shard, 7, us(16), us(18));
+    writes.succeed(ShardId(2), us(18));
+    assert_eq!([seconds(7, 20), seconds(8, 20), seconds(7, 40)], [8, 0, 0]);
+    writes.fail(shard, 8, us(20), us(21));
+    assert_eq!(seconds(8, 21), 11, "the new leader is no better");
+    writes.fail(shard, 8, us(50), us(51));
+    assert_eq!(seconds(8, 51), 1);
+    writes.succeed(shard, us(55));
+    assert_eq!(seconds(8, 55), 0);
+    writes.fail(shard, 8, us(51), us(56));
+    assert_eq!(seconds(8, 56), 1, "another write has succeeded meanwhile");
+}
+
+#[test]
+fn a_node_that_is_cut_off_speaks_for_itself() {
+    let mut apart = five_nodes(&[2, 3, 4, 5]);
+    apart.shards[0].leader = LeaderKnowledge::Missing(MINUTE);
+    let apart = apart.judge();
+    assert_eq!(apart.of_kind(NoLeader).count(), 2);
+    for finding in apart.of_kind(NoLeader) {
+        assert!(finding.cause.starts_with("node-1 reaches no leader of"));
+        assert!(finding.cause.contains("node-1 is cut off, or"));
+        assert!(finding.remedy.starts_with("ask the other members"));
+    }
+    let mut other = five_nodes(&[1]);
+    other.node = NodeId(2);
+    let merged = HealthReport::merge(&[apart, other.judge()]).unwrap();
+    let silent = merged.of_kind(MemberSilent).map(|it| it.member);
+    assert_eq!(Vec::from_iter(silent), [Some(1)]);
+    assert_eq!(merged.severity, Severity::Critical);
+}
+
+#[test]
+fn two_voters_are_a_finding_and_one_is_none() {
+    let found_with = |voters, even_for| {
+        let mut facts = five_nodes(&[]);
+        facts.shards.truncate(1);
+        facts.shards[0].membership = Membership::of_voters((1..=voters).map(NodeId));
+        facts.trends.even_voters = even_for;
+        found(&facts)
+    };
+    assert_eq!(found_with(1, None), []);
+    assert_eq!(found_with(2, Some(MINUTE)), [(AtRisk, None, Some(0))]);
+    assert_eq!(found_with(4, Some(MINUTE)), []);
+    assert_eq!(found_with(4, Some(30 * MINUTE)), [(EvenVoters, None, None)]);
+}
+
+#[test]
+fn a_dead_voter_is_replaced_and_a_dead_learner_removed() {
+    let mut facts = five_nodes(&[2]);
+    let advises = |facts: &HealthFacts, text| facts.judge().findings[0].remedy.contains(text);
+    assert!(advises(&facts, "`sicli cluster replace 2 node-2 db2:2380`"));
+    let system = &mut facts.shards[0].membership;
+    system.voters.remove(&NodeId(2));
+    system.learners.insert(NodeId(2), Aim::Stay);
+    assert!(advises(&facts, "`sicli cluster remove 2`"));
+    let system = &mut facts.shards[0].membership;
+    system.learners.insert(NodeId(1), Aim::Replace(NodeId(2)));
+    assert!(advises(&facts, "start node-1, which replaces it"));
+}
+
+#[test]
+fn resources_have_the_limits_of_their_alerts() {
+    let found_with = |slow, resident_bytes, open_files| {
+        let mut facts = five_nodes(&[]);
+        facts.process.syncs = SyncCounts { all: 2_000, slow };
+        facts.process.usage = Some(ProcessUsage {
+            resident_bytes,
+            memory_limit_bytes: 100,
+            open_files,
+            open_files_max: 100,
+            ..ProcessUsage::default()
+        });
+        Vec::from_iter(found(&facts).into_iter().map(|it| it.0))
+    };
+    assert_eq!(found_with(20, 90, 80), []);
+    assert_eq!(
+        found_with(21, 91, 81),
+        [SlowDisk, MemoryHigh, OpenFilesHigh]
+    );
+}
+
+#[test]
+fn elections_count_for_five_minutes() {
+    let mut trends = Trends::default();
+    let counts = [(1, 0), (3, 1), (5, 2), (5, 6), (5, 7)]
+        .map(|(leaders, minutes)| trends.count_elections(leaders, minutes * MINUTE));
+    assert_eq!(counts, [0, 2, 4, 2, 0]);
 }
 
 #[test]
 fn a_report_takes_from_others_only_what_it_cannot_know() {
+    let answer_of = |id, answer| MemberAnswer {
+        id: NodeId(id),
+        name: format!("node-{id}"),
+        answer,
+    };
     let view_of = |node, down: &[u64]| {
         let mut facts = five_nodes(down);
         facts.node = NodeId(node);
         facts.disk.reserve_bytes = 100;
         facts.disk.free_bytes = Some(199);
-        (format!("node-{node}"), Ok(facts.judge()))
+        answer_of(node, Ok(facts.judge()))
     };
     let mut report = five_nodes(&[2]).judge();
     report.complete(vec![
         // Node 2 is cut off from all, and node 3 from node 5.
         view_of(2, &[1, 3, 4, 5]),
         view_of(3, &[2, 5]),
-        ("node-4".to_owned(), Err("no response".to_owned())),
+        answer_of(4, Err("no response".to_owned())),
     ]);
     let found = Vec::from_iter(report.findings.iter().map(|it| (it.kind, it.member)));
     let expected = [
@@ -196,6 +361,7 @@ fn a_report_takes_from_others_only_what_it_cannot_know() {
         (MemberSilent, Some(5)),
         (DiskFilling, Some(2)),
         (DiskFilling, Some(3)),
+        (MemberUnknown, Some(4)),
     ];
     assert_eq!(found, expected);
     let about_others = (report.unknown.iter()).filter(|it| it.contains("certificates"));

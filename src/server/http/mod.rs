@@ -77,7 +77,8 @@ use super::{
     metrics::Metrics, options::Settings, process_health::ProcessHealth, timeline::NodeTimeline,
 };
 use crate::{
-    api::auth::Authenticator, config::Config, gateway::Gateway, tls::TlsContext, types::Endpoint,
+    api::auth::Authenticator, cluster::Directory, config::Config, gateway::Gateway,
+    peers::PeerSecurity, tls::TlsContext, types::Endpoint,
 };
 
 /// State shared by all handlers.
@@ -132,6 +133,12 @@ impl App {
         self
     }
 
+    /// Asks the other members for their reports at their ports for peers.
+    pub(super) fn with_peers(mut self, directory: Directory, security: PeerSecurity) -> Self {
+        self.reports.peers = Some(Arc::new((directory, security)));
+        self
+    }
+
     /// Also reports the health of the process, and what it remembers.
     pub(super) fn with_health(self, health: ProcessHealth, timeline: NodeTimeline) -> Self {
         App {
@@ -160,13 +167,13 @@ impl App {
             .route("/v1/prefixes", get(prefixes::sizes))
             .route("/v1/events", get(overview::events))
             .merge(probe_routes())
-            .route("/v1/members/{id}/events", get(members::events))
-            .route("/v1/members/{id}/charts", get(members::charts))
-            .route("/v1/members/{id}/config", get(members::config))
-            .route("/v1/members/{id}/traffic", get(members::traffic))
-            .route("/v1/members/{id}/status", get(members::status))
-            .route("/v1/members/{id}/health", get(members::health))
-            .route("/v1/members/{id}/metrics", get(members::metrics))
+            .route("/v1/members/{id}/events", get(members::report))
+            .route("/v1/members/{id}/charts", get(members::report))
+            .route("/v1/members/{id}/config", get(members::report))
+            .route("/v1/members/{id}/traffic", get(members::report))
+            .route("/v1/members/{id}/status", get(members::report))
+            .route("/v1/members/{id}/health", get(members::report))
+            .route("/v1/members/{id}/metrics", get(members::report))
             .route_layer(middleware::from_fn(memory::reserve_response))
             .merge(others)
             .route_layer(admit)

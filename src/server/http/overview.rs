@@ -21,10 +21,10 @@ pub(super) async fn events(State(app): State<App>, uri: Uri) -> HttpResult {
     let mut all = app.timeline.events(limit);
     let mut missing = Vec::new();
     let query = format!("limit={limit}");
-    for (name, events) in app.ask_others::<Vec<ClusterEvent>>("events", &query).await {
-        match events {
+    for other in app.ask_others::<Vec<ClusterEvent>>("events", &query).await {
+        match other.answer {
             Ok(events) => all.extend(events),
-            Err(reason) => missing.push(format!("{name}: {reason}")),
+            Err(reason) => missing.push(format!("{}: {reason}", other.name)),
         }
     }
     Ok(Json(EventList::merge(all, missing, limit)).into_response())

@@ -3,7 +3,7 @@
 use prometheus_client::metrics::{counter::Counter, gauge::Gauge};
 
 use super::Metrics;
-use crate::{backup::BackupError, config::BackupSchedule, lifecycle::BackupObserver};
+use crate::config::BackupSchedule;
 
 /// The metrics of scheduled backups. They exist only if there is a schedule, so that an alert does not fire without one.
 #[derive(Clone, Debug, Default)]
@@ -14,20 +14,6 @@ pub struct BackupMetrics {
     pub log: Gauge,
     /// The backups, and the attempts to archive the log, that have failed on this node.
     pub failures: Counter,
-}
-
-impl BackupObserver for BackupMetrics {
-    fn found_latest(&self, time_ms: u64) {
-        self.latest.set((time_ms / 1_000).cast_signed());
-    }
-
-    fn archived_until(&self, time_ms: u64) {
-        self.log.set((time_ms / 1_000).cast_signed());
-    }
-
-    fn failed(&self, _: &BackupError) {
-        self.failures.inc();
-    }
 }
 
 impl Metrics {

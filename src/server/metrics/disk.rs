@@ -1,15 +1,65 @@
 //! A wrapper around the disk that times its fsync calls.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use prometheus_client::metrics::histogram::Histogram;
 
 use crate::{
     env::{Clock, Disk, DiskResult, DiskSpace, File},
+    gateway::health::{SLOW_SYNC, SyncCounts},
     node::LOG_DIR,
 };
+
+/// The number of minutes for which a sync of the log counts in the health report.
+const RECENT_MINUTES: u64 = 5;
+
+/// The syncs of the log in the last minutes. A histogram has only the totals since the start.
+#[derive(Debug)]
+pub(crate) struct RecentSyncs {
+    clock: Clock,
+    /// A ring of minutes of that clock, each with its syncs.
+    minutes: Mutex<[(u64, SyncCounts); RECENT_MINUTES as usize]>,
+}
+
+impl RecentSyncs {
+    pub(super) fn new(clock: Clock) -> Self {
+        let minutes = Mutex::default();
+        RecentSyncs { clock, minutes }
+    }
+
+    fn minute(&self) -> u64 {
+        self.clock.now_us() / 60_000_000
+    }
+
+    fn add(&self, now: u64, took: Duration) {
+        let mut minutes = self.minutes.lock();
+        let (minute, counts) = &mut minutes[(now % RECENT_MINUTES) as usize];
+        if *minute != now {
+            (*minute, *counts) = (now, SyncCounts::default());
+        }
+        counts.all += 1;
+        counts.slow += u64::from(took > SLOW_SYNC);
+    }
+
+    /// Returns the sums of the last minutes.
+    pub fn counts(&self) -> SyncCounts {
+        self.counts_at(self.minute())
+    }
+
+    fn counts_at(&self, now: u64) -> SyncCounts {
+        let (minutes, mut sum) = (*self.minutes.lock(), SyncCounts::default());
+        for (minute, counts) in minutes {
+            if minute + RECENT_MINUTES > now {
+                sum.all += counts.all;
+                sum.slow += counts.slow;
+            }
+        }
+        sum
+    }
+}
 
 /// The durations of fsync calls, by the files that they concern.
 #[derive(Clone, Debug)]
@@ -20,6 +70,8 @@ pub(super) struct FsyncDurations {
     pub tables: Histogram,
     /// Both together.
     pub all: Histogram,
+    /// The latest ones of the log.
+    pub recent: Arc<RecentSyncs>,
 }
 
 /// A disk whose fsync calls are timed. All other calls are passed on.
@@ -38,6 +90,8 @@ struct MeasuredFile {
 struct FsyncTimer {
     durations: Histogram,
     all: Histogram,
+    /// `None` for other files than the log.
+    recent: Option<Arc<RecentSyncs>>,
     clock: Clock,
 }
 
@@ -51,9 +105,12 @@ impl FsyncTimer {
 
     /// Records a sync that began at `began_us` and has just ended.
     fn observe(&self, began_us: u64) {
-        let seconds = (self.clock.now_us() - began_us) as f64 / 1e6;
-        self.durations.observe(seconds);
-        self.all.observe(seconds);
+        let took = Duration::from_micros(self.clock.now_us() - began_us);
+        self.durations.observe(took.as_secs_f64());
+        self.all.observe(took.as_secs_f64());
+        if let Some(recent) = &self.recent {
+            recent.add(recent.minute(), took);
+        }
     }
 }
 
@@ -68,13 +125,15 @@ impl MeasuredDisk {
 
     /// Returns the timer for a path from the root of the data directory.
     fn timer(&self, path: &str) -> FsyncTimer {
-        let durations = match path.split('/').next() == Some(LOG_DIR) {
+        let is_log = path.split('/').next() == Some(LOG_DIR);
+        let durations = match is_log {
             true => &self.durations.log,
             false => &self.durations.tables,
         };
         FsyncTimer {
             durations: durations.clone(),
             all: self.durations.all.clone(),
+            recent: is_log.then(|| self.durations.recent.clone()),
             clock: self.clock.clone(),
         }
     }
@@ -155,5 +214,21 @@ impl File for MeasuredFile {
     }
     async fn length(&self) -> DiskResult<u64> {
         self.inner.length().await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_sync_counts_for_five_minutes() {
+        let recent = RecentSyncs::new(Clock::system());
+        let counts = |now| (recent.counts_at(now).all, recent.counts_at(now).slow);
+        recent.add(0, 2 * SLOW_SYNC);
+        recent.add(1, SLOW_SYNC);
+        assert_eq!([counts(4), counts(5)], [(2, 1), (1, 0)]);
+        recent.add(5, SLOW_SYNC);
+        assert_eq!(counts(5), (2, 0));
     }
 }

@@ -19,12 +19,10 @@ pub(super) fn encode(
     let help = "Findings of each kind in this node's health report";
     let mut metric =
         encoder.encode_descriptor("sisyphus_health_findings", help, None, MetricType::Gauge)?;
-    for kind in FindingKind::all() {
-        let labels = [
-            ("kind", kind.to_string()),
-            ("level", kind.severity().to_string()),
-        ];
-        let count = ConstGauge::new(report.of_kind(kind).count() as u64);
+    for (kind, severity) in FindingKind::all() {
+        let labels = [("kind", kind.to_string()), ("level", severity.to_string())];
+        let findings = report.of_kind(kind).filter(|it| it.severity == severity);
+        let count = ConstGauge::new(findings.count() as u64);
         count.encode(metric.encode_family(&labels)?)?;
     }
     gauges(

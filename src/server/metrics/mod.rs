@@ -46,8 +46,8 @@ use prometheus_client::{
     registry::Registry,
 };
 
-pub(crate) use self::tally::RequestCounts;
 pub use self::{backups::BackupMetrics, grpc::GrpcCall};
+pub(crate) use self::{disk::RecentSyncs, tally::RequestCounts};
 use self::{
     disk::{FsyncDurations, MeasuredDisk},
     grpc::GrpcMetrics,
@@ -89,7 +89,6 @@ impl Metrics {
     pub fn new(clock: Clock) -> Self {
         let mut registry = Registry::default();
         let metrics = Metrics {
-            clock,
             requests: Family::default(),
             request_duration: Family::new_with_constructor(latencies),
             reads: Arc::default(),
@@ -97,7 +96,8 @@ impl Metrics {
             grpc: GrpcMetrics::new(&mut registry),
             http_requests: Family::default(),
             http_duration: Family::new_with_constructor(latencies),
-            fsync_durations: fsync_durations(&mut registry),
+            fsync_durations: fsync_durations(&mut registry, &clock),
+            clock,
             registry: parking_lot::RwLock::default(),
         };
         registry.register(
@@ -159,6 +159,11 @@ impl Metrics {
         ))
     }
 
+    /// Returns the latest syncs of the log on those disks.
+    pub(crate) fn recent_syncs(&self) -> Arc<RecentSyncs> {
+        self.fsync_durations.recent.clone()
+    }
+
     /// Encodes all metrics in the OpenMetrics text format.
     pub fn render(&self) -> String {
         let mut out = String::new();
@@ -182,7 +187,7 @@ fn latencies() -> Histogram {
 }
 
 /// Registers the durations of fsync calls. etcd has other names for the same histograms.
-fn fsync_durations(registry: &mut Registry) -> FsyncDurations {
+fn fsync_durations(registry: &mut Registry, clock: &Clock) -> FsyncDurations {
     let durations =
         Family::<[(&str, &str); 1], Histogram, fn() -> Histogram>::new_with_constructor(latencies);
     let of = |files| durations.get_or_create(&[("files", files)]).clone();
@@ -190,6 +195,7 @@ fn fsync_durations(registry: &mut Registry) -> FsyncDurations {
         log: of("log"),
         tables: of("tables"),
         all: latencies(),
+        recent: Arc::new(RecentSyncs::new(clock.clone())),
     };
     former::register_syncs(registry, fsync.all.clone());
     for (name, help, histogram) in [

@@ -27,7 +27,6 @@ pub(super) struct ObservedCluster {
     findings: Vec<HealthFinding>,
     /// The time of the latest scheduled backup, in milliseconds since 1970.
     backup_ms: u64,
-    backup_failures: u64,
     /// The number of snapshots that clients have received.
     snapshots: u64,
 }
@@ -54,8 +53,6 @@ pub(super) struct ChangeFinder {
     terms: BTreeMap<ShardId, Term>,
     /// The present findings, each with the time at which it was first seen.
     findings: Vec<(HealthFinding, u64)>,
-    /// True from a failed backup until the next complete one, since each retry would be an event.
-    are_backups_failing: bool,
 }
 
 impl ObservedCluster {
@@ -92,7 +89,6 @@ impl ObservedCluster {
             leaders: leaders.collect(),
             places: places.collect(),
             backup_ms: process.backup.map_or(0, |it| it.latest_s * 1_000),
-            backup_failures: observed.process.backup_failures(),
             snapshots: observed.metrics.snapshots_sent(),
             findings: gateway.known_health(process).findings,
         }
@@ -256,35 +252,24 @@ impl ChangeFinder {
         let ended = self.findings.extract_if(.., |(known, _)| !lasts(known));
         let mut events = Vec::from_iter(ended.map(|(it, _)| view.finding_event(&it, true)));
         for finding in &view.findings {
-            if self.began_ms(finding).is_none() {
-                events.push(view.finding_event(finding, false));
-                self.findings.push((finding.clone(), view.time_ms));
+            match self.findings.iter_mut().find(|(it, _)| it.is_same(finding)) {
+                Some((known, _)) if known.severity == finding.severity => continue,
+                Some((known, _)) => *known = finding.clone(),
+                None => self.findings.push((finding.clone(), view.time_ms)),
             }
+            events.push(view.finding_event(finding, false));
         }
         events
     }
 
-    fn backups(
-        &mut self,
-        before: &ObservedCluster,
-        view: &ObservedCluster,
-    ) -> Option<ClusterEvent> {
+    fn backups(&self, before: &ObservedCluster, view: &ObservedCluster) -> Option<ClusterEvent> {
         // The time of a backup is cut to whole seconds.
         let is_since_start = view.backup_ms + 1_000 >= self.started_ms;
-        if view.backup_ms > before.backup_ms && is_since_start {
-            self.are_backups_failing = false;
-            // Nodes find it at different times, and agree on its own.
-            return Some(ClusterEvent {
-                time_ms: view.backup_ms,
-                ..view.event("backup", "a scheduled backup is complete".to_owned())
-            });
-        }
-        if view.backup_failures == before.backup_failures || self.are_backups_failing {
-            return None;
-        }
-        self.are_backups_failing = true;
-        let what = "has failed to save a backup or its log: its own log says why";
-        Some(view.member_event("backup-failed", NodeId(view.node), what))
+        // Nodes find it at different times, and agree on its own.
+        (view.backup_ms > before.backup_ms && is_since_start).then(|| ClusterEvent {
+            time_ms: view.backup_ms,
+            ..view.event("backup", "a scheduled backup is complete".to_owned())
+        })
     }
 }
 

@@ -271,7 +271,7 @@ async fn the_console_shows_what_is_left_without_a_majority() {
     shows_old_keys(&mut page).await;
 
     page = Page::open(&url).await.expect("a browser");
-    page.wait_for("the cluster has no leader").await;
+    page.wait_for("reaches no leader of the cluster").await;
     page.wait_for("1 of 3 voters").await;
     shows_old_keys(&mut page).await;
 }

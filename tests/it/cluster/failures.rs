@@ -104,13 +104,13 @@ async fn a_leader_whose_link_loses_large_frames_is_replaced() {
     let cluster = Cluster::new(3, Limits::default()).await;
     let leader = cluster.leader().await;
     write(&cluster.gateways[&leader], "k", "1").await;
-    *cluster.net.narrow.lock() = Some(leader);
+    cluster.net.frame_bytes_max.lock().insert(leader, 1_400);
     // It blocks the log, and is sent again through the next leader, which never receives it.
     let gateway = cluster.gateways[&leader].clone();
-    let large = put("large", &"x".repeat(2 * NARROW_BYTES));
+    let large = put("large", &"x".repeat(4_000));
     spawn(async move { gateway.write(large, &gateway.context(PATIENCE)).await });
     let next = new_leader(&cluster, leader).await;
-    write_with_retries(&cluster.gateways[&next], "k", &"x".repeat(2 * NARROW_BYTES)).await;
+    write_with_retries(&cluster.gateways[&next], "k", &"x".repeat(4_000)).await;
 }
 
 #[tokio::test]

@@ -38,12 +38,9 @@ pub fn long_election_timeout() -> Limits {
 #[derive(Clone, Default)]
 pub struct Net {
     pub nodes: Arc<Mutex<BTreeMap<NodeId, Node>>>,
-    /// The node whose link loses frames of more than [`NARROW_BYTES`].
-    pub narrow: Arc<Mutex<Option<NodeId>>>,
+    /// The largest frame that a node can send, in bytes, if its link loses larger ones.
+    pub frame_bytes_max: Arc<Mutex<BTreeMap<NodeId, usize>>>,
 }
-
-/// The largest frame that passes a narrow link.
-pub const NARROW_BYTES: usize = 1_400;
 
 /// The transport of one node.
 struct NodeTransport {
@@ -53,7 +50,8 @@ struct NodeTransport {
 
 impl Transport for NodeTransport {
     fn send(&self, to: NodeId, _lane: Lane, frame: Bytes) {
-        if frame.len() > NARROW_BYTES && *self.net.narrow.lock() == Some(self.from) {
+        let bytes_max = self.net.frame_bytes_max.lock().get(&self.from).copied();
+        if bytes_max.is_some_and(|max| frame.len() > max) {
             return;
         }
         let host = self.net.nodes.lock().get(&to).cloned();

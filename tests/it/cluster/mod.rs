@@ -4,6 +4,7 @@
 //! * [`corruption`]: repair of damaged logs.
 //! * [`full_disk`]: refused puts, and nodes that wait for space.
 //! * [`failures`]: leadership transfer, diverged replicas, loss of the majority.
+//! * [`health`]: writes that fail although there is a leader.
 //! * [`removals`]: a removal leaves a majority that is up.
 //! * [`users`]: nodes that do not know the users yet.
 //!
@@ -15,6 +16,7 @@ mod failures;
 mod full_disk;
 mod hanging_disk;
 mod harness;
+mod health;
 mod real_syncs;
 mod removals;
 mod serving;

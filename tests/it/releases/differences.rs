@@ -12,18 +12,18 @@ use crate::api::{
     node::{SingleNode, TempDir},
 };
 
-/// Asserts that the differences from release 0.3 mention something.
+/// Asserts that the differences from a release mention something.
 #[track_caller]
-fn assert_listed(words: &str) {
+fn assert_listed(release: &str, words: &str) {
     let page = include_str!("../../../docs/support.md");
-    let mut sections = page.split("\n## ");
-    let section = sections.find(|section| section.starts_with("Differences from 0.3"));
+    let heading = format!("Differences from {release}");
+    let section = page.split("\n## ").find(|it| it.starts_with(&heading));
     assert!(section.unwrap().contains(words), "{words} is not listed");
 }
 
 #[test]
 fn a_configuration_file_has_the_listed_limit() {
-    assert_listed("A configuration file may have 1 MiB");
+    assert_listed("0.3", "A configuration file may have 1 MiB");
     let dir = TempDir::new();
     let file = dir.path().join("sisyphus.toml");
     let settings = "node = 1\nmembers = [{ id = 1, peer = '127.0.0.1:1', client = '127.0.0.1:2' }]";
@@ -39,7 +39,7 @@ fn a_configuration_file_has_the_listed_limit() {
 
 #[tokio::test]
 async fn a_url_has_the_listed_limit() {
-    assert_listed("more than 256 parameters");
+    assert_listed("0.3", "more than 256 parameters");
     let node = SingleNode::start().await;
     for (count, status) in [(256, 200), (257, 400)] {
         let request = format!("GET /put?key=k&val=v{}", "&unknown".repeat(count - 2));
@@ -51,6 +51,15 @@ async fn a_url_has_the_listed_limit() {
 #[test]
 fn the_changes_for_operators_are_listed() {
     for words in ["`memory.high`", "`etcd_server_has_leader`", "BuildKit"] {
-        assert_listed(words);
+        assert_listed("0.3", words);
+    }
+    for words in [
+        "`NOSPACE`",
+        "two voters",
+        "backup",
+        "without a report",
+        "lag_entries",
+    ] {
+        assert_listed("0.4", words);
     }
 }

@@ -4,6 +4,7 @@
 
 mod agreement;
 mod alerts;
+mod promises;
 
 use std::{collections::BTreeSet, fs, process::Stdio};
 
@@ -48,7 +49,30 @@ async fn command_console_and_alerts_agree_in_each_state() {
     // A conflict lasts only until the leader's next commit. Then the node repairs itself, and has the alarm CORRUPT.
     let unseen = ALERTS.iter().filter(|(kind, _)| !seen.0.contains(kind));
     let unseen = Vec::from_iter(unseen.map(|(kind, _)| *kind));
-    assert!(!is_complete || unseen == ["log-conflict"], "{unseen:?}");
+    // The others take minutes, or have tests of their own.
+    let expected = [
+        "writes-failing",
+        "log-conflict",
+        "even-voters",
+        "archive-stopped",
+        "slow-disk",
+        "frequent-elections",
+        "memory-high",
+        "open-files-high",
+    ];
+    assert!(!is_complete || unseen == expected, "{unseen:?}");
+}
+
+#[test]
+fn every_alert_has_a_finding() {
+    let rules = alerts::RULES.split("- alert: ").skip(1);
+    let names = rules.filter_map(|rule| rule.lines().next());
+    let bare = names.filter(|name| !ALERTS.iter().any(|(_, alerts)| alerts.contains(name)));
+    assert_eq!(
+        Vec::from_iter(bare),
+        ["SisyphusClusterDown"],
+        "only that one leaves no node to report it"
+    );
 }
 
 /// Returns all kinds that the metrics have.
@@ -67,10 +91,13 @@ async fn lose_members(seen: &mut SeenKinds) -> BTreeSet<String> {
 
     let change = |action| json!({ "action": action, "alarm": "NOSPACE", "memberID": 2 });
     node.must("maintenance/alarm", change("ACTIVATE")).await;
-    assert_eq!(seen.expect(&nodes, &["no-space"]).await[0]["member"], 2);
+    let findings = seen.expect(&nodes, &["no-space"]).await;
+    assert!(findings[0]["member"] == 2 && findings[0]["severity"] == "critical");
     let again = node.http("GET /v1/health").await.json();
     assert!(again["findings"][0]["for_seconds"].is_u64(), "{again}");
-    node.must("maintenance/alarm", change("DEACTIVATE")).await;
+    assert_eq!(sicli(&cluster, 1, "alarm list").1, "NOSPACE of member 2\n");
+    let ended = (true, "ended NOSPACE of member 2\n".to_owned());
+    assert_eq!(sicli(&cluster, 1, "alarm disarm"), ended);
     cluster.kill(2);
     let findings = seen.expect(&nodes, &["member-silent", "at-risk"]).await;
     assert!(findings[0]["member"] == 3 && findings[0]["for_seconds"].as_u64() >= Some(2));
@@ -151,6 +178,11 @@ async fn fill_a_disk(seen: &mut SeenKinds) -> bool {
     })
     .await;
     seen.expect(&nodes, &["no-space", "stalled", "lag"]).await;
+    let (is_done, text) = sicli(&cluster, 0, "alarm disarm");
+    assert!(
+        !is_done && text.contains("NOSPACE of member 3 stays"),
+        "{text}"
+    );
     true
 }
 
@@ -164,7 +196,7 @@ async fn neglect_a_node(seen: &mut SeenKinds) -> bool {
     let backups = "--backup-to no-folder/backups --backup-every 1s";
     let flags = format!("--allow-plain --cert-file node.crt --key-file node.key {backups}");
     serve(&mut cluster, &flags).await;
-    let neglected = ["certificate-expiring", "backup-overdue"];
+    let neglected = ["certificate-expiring", "backup-failed", "backup-overdue"];
     seen.expect(&nodes, &neglected).await;
     let flags = "--allow-plain --cert-file old.crt --key-file old.key";
     serve(&mut cluster, flags).await;

@@ -47,7 +47,7 @@ async fn events_are_listed_once_and_outlast_a_restart() {
     let change = |action| json!({ "action": action, "alarm": "NOSPACE", "memberID": 2 });
     node.must("maintenance/alarm", change("ACTIVATE")).await;
     eventually("all have seen the alarm", async || {
-        event(&cluster, "warning: the alarm NOSPACE").await["seen_by"] == json!([1, 2, 3])
+        event(&cluster, "critical: the alarm NOSPACE").await["seen_by"] == json!([1, 2, 3])
     })
     .await;
     node.must("maintenance/alarm", change("DEACTIVATE")).await;

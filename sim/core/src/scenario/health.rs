@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 use sisyphus::{
     gateway::{
         Gateway,
-        health::{FindingKind, HealthReport, ProcessFacts},
+        health::{FindingKind, HealthReport, MemberAnswer, ProcessFacts},
     },
     types::{NodeId, ShardId},
 };
@@ -105,9 +105,11 @@ impl World {
 /// Checks that one report, completed with the others, names each dead member once.
 fn check_merged(mut reports: Vec<HealthReport>, expected: &Ailments) -> OracleResult {
     let mut merged = reports.pop().expect("a node runs");
-    let others = reports
-        .into_iter()
-        .map(|it| (it.member.to_string(), Ok(it)));
+    let others = reports.into_iter().map(|it| MemberAnswer {
+        id: NodeId(it.member),
+        name: it.member.to_string(),
+        answer: Ok(it),
+    });
     merged.complete(others.collect());
     for dead in &expected.dead {
         let silent = merged.of_kind(FindingKind::MemberSilent);

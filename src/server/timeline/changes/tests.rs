@@ -86,13 +86,25 @@ fn what_a_node_applies_while_it_catches_up_is_no_event() {
 }
 
 #[test]
-fn a_series_of_failed_backups_is_one_event() {
+fn a_new_backup_is_one_event() {
     let mut story = Story::begin(view());
-    assert_eq!(story.after(|view| view.backup_failures = 1).len(), 1);
-    assert!(story.after(|view| view.backup_failures = 2).is_empty());
     let saved = story.after(|view| view.backup_ms = 100_000);
     assert_eq!(saved, ["a scheduled backup is complete"]);
-    assert_eq!(story.after(|view| view.backup_failures = 3).len(), 1);
+    assert!(story.after(|_| ()).is_empty());
+}
+
+#[test]
+fn a_finding_that_becomes_critical_is_an_event_again() {
+    let mut story = Story::begin(view());
+    let mut find = |severity: &str| {
+        let fields = serde_json::json!({
+            "kind": "no-space", "severity": severity, "cause": "full", "remedy": "",
+        });
+        story.after(|view| view.findings = vec![serde_json::from_value(fields).unwrap()])
+    };
+    assert_eq!(find("warning"), ["warning: full"]);
+    assert_eq!(find("critical"), ["critical: full"]);
+    assert!(find("critical").is_empty());
 }
 
 #[test]

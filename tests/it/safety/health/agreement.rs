@@ -12,27 +12,59 @@ use crate::{
     support::Cluster,
 };
 
-/// Each kind of finding, with the alerts of which one must fire.
-pub const ALERTS: [(&str, &[&str]); 15] = [
+/// Each kind of finding in the metrics, with the alerts of which one must fire.
+pub const ALERTS: [(&str, &[&str]); 23] = [
     ("node-failed", &["SisyphusNodeFailed"]),
-    ("no-leader", &["SisyphusNoLeader", "SisyphusShardNoLeader"]),
+    (
+        "no-leader",
+        &[
+            "SisyphusNoLeader",
+            "SisyphusShardNoLeader",
+            "SisyphusWritesFailing",
+        ],
+    ),
+    ("writes-failing", &["SisyphusWritesFailing"]),
     ("corrupt", &["SisyphusReplicasDiverged"]),
-    ("disputed", &["SisyphusHealthFinding"]),
+    ("disputed", &["SisyphusWritesFailing"]),
     ("log-conflict", &["SisyphusDataDamaged"]),
     ("certificate-expired", &["SisyphusCertificateExpiring"]),
     (
         "member-silent",
-        &["SisyphusMemberUnreachable", "SisyphusHealthFinding"],
+        &[
+            "SisyphusMemberUnreachable",
+            "SisyphusHealthFinding",
+            "SisyphusNodeDown",
+            "SisyphusMissingVoters",
+        ],
     ),
-    ("at-risk", &["SisyphusHealthFinding"]),
-    ("no-space", &["SisyphusHealthFinding"]),
+    (
+        "at-risk",
+        &["SisyphusHealthFinding", "SisyphusQuorumAtRisk"],
+    ),
+    ("even-voters", &["SisyphusEvenVoters"]),
+    (
+        "no-space",
+        &["SisyphusWritesFailing", "SisyphusDiskSpaceLow"],
+    ),
     ("disk-filling", &["SisyphusDiskFilling"]),
     ("repair", &["SisyphusHealthFinding"]),
     ("stalled", &["SisyphusHealthFinding"]),
     ("lag", &["SisyphusLag"]),
     ("certificate-expiring", &["SisyphusCertificateExpiring"]),
+    ("backup-failed", &["SisyphusHealthFinding"]),
     ("backup-overdue", &["SisyphusBackupMissing"]),
+    (
+        "archive-stopped",
+        &["SisyphusHealthFinding", "SisyphusLogNotArchived"],
+    ),
+    ("slow-disk", &["SisyphusSlowDisk"]),
+    ("frequent-elections", &["SisyphusElections"]),
+    ("memory-high", &["SisyphusMemoryHigh"]),
+    ("open-files-high", &["SisyphusOpenFilesHigh"]),
 ];
+
+/// The findings that a busy machine causes, and that last for minutes.
+pub const OF_THE_LOAD: [&str; 2] = ["slow-disk", "frequent-elections"];
 
 /// The alerts about the machine that runs the test.
 const OF_THE_MACHINE: [&str; 1] = ["SisyphusDiskFilling"];
@@ -70,6 +102,7 @@ impl Nodes {
             metrics = self.metrics().await;
             let findings = report["findings"].as_array().into_iter().flatten();
             let found = findings.map(|it| it["kind"].as_str().unwrap().to_owned());
+            let found = found.filter(|kind| !OF_THE_LOAD.contains(&&kind[..]));
             let seen = (BTreeSet::from_iter(found), raised_kinds(&metrics));
             if last.replace(seen.clone()).as_ref() != Some(&seen) {
                 println!("report and metrics: {seen:?}");

@@ -9,7 +9,7 @@ use sisyphus::env::Clock;
 
 use crate::support::{TempDir, needs};
 
-const RULES: &str = include_str!("../../../../deploy/prometheus/alerts.yaml");
+pub const RULES: &str = include_str!("../../../../deploy/prometheus/alerts.yaml");
 
 /// Returns the alerts that fire if the nodes keep their metrics for two hours. `None` stands for a node that is down, and is
 /// returned if the test is skipped.

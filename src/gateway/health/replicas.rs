@@ -1,0 +1,86 @@
+//! The findings about a node's own replicas, and about their followers.
+
+use super::{
+    FindingKind, HealthFinding,
+    facts::{HealthFacts, ShardFacts},
+};
+use crate::node::ShardStatus;
+
+/// The number of entries by which a member may be behind its leader, and a state machine behind its log.
+const LAG_ENTRIES_MAX: u64 = 5_000;
+
+/// The remedy for a replica that is far behind.
+const CATCH_UP: &str = "if it does not catch up, see docs/runbooks.md#sisyphuslag";
+
+impl HealthFacts {
+    /// Returns the findings about this node's replica of a shard, and about its followers.
+    pub(super) fn of_replica(&self, shard: &ShardFacts) -> Vec<HealthFinding> {
+        let Some(own) = &shard.own else {
+            return Vec::new();
+        };
+        let id = shard.id.0;
+        let replica = format!("the replica of shard {id} on {}", self.name(self.node));
+        let state = self.state_of(own, &replica);
+        let mut found = Vec::from_iter(state.map(|it| it.on(self.node)));
+        if shard.is_disputed {
+            let cause = format!("the replicas of shard {id} differ, and no majority agrees");
+            let remedy = format!(
+                "start the missing members, or choose the data with `sicli cluster keep-replica MEMBER --shard {id}`"
+            );
+            found.push(HealthFinding::new(FindingKind::Disputed, cause, remedy));
+        }
+        for (member, follower) in &own.followers {
+            if let Some(lag) = follower.known_lag().filter(|lag| *lag > LAG_ENTRIES_MAX)
+                && shard.membership.is_voter(*member)
+            {
+                let cause = format!(
+                    "{} is {lag} entries behind in shard {id}",
+                    self.name(*member)
+                );
+                found.push(HealthFinding::new(FindingKind::Lag, cause, CATCH_UP).on(*member));
+            }
+        }
+        found.iter_mut().for_each(|it| it.shard = Some(id));
+        found
+    }
+
+    /// Returns the gravest finding about the state of a `replica`.
+    fn state_of(&self, own: &ShardStatus, replica: &str) -> Option<HealthFinding> {
+        let raft = &own.raft;
+        let waiting = "keep the other nodes running until that is complete";
+        // A leader remembers a conflict for its whole term. The follower counts as unreachable only until it is repaired.
+        let is_repaired =
+            !own.followers.is_empty() && own.followers.values().all(|it| it.is_reachable);
+        Some(if raft.conflict.is_some() && !is_repaired {
+            let cause = format!(
+                "{replica} and another one disagree on a committed entry: a disk has lost data"
+            );
+            HealthFinding::new(
+                FindingKind::LogConflict,
+                cause,
+                "follow docs/runbooks.md#sisyphusdatadamaged",
+            )
+        } else if let Some(damage) = &own.damage {
+            HealthFinding::new(
+                FindingKind::Repair,
+                format!("{replica} is being replaced: {damage}"),
+                waiting,
+            )
+        } else if raft.recovering {
+            let cause = format!("{replica} does not vote until a leader has restored its log");
+            HealthFinding::new(FindingKind::Repair, cause, waiting)
+        } else if raft.is_stalled {
+            let cause =
+                format!("{replica} applies no entries: its disk is full, or does not respond");
+            HealthFinding::new(FindingKind::Stalled, cause, self.check_disk())
+        } else if raft.commit > raft.applied + LAG_ENTRIES_MAX {
+            let cause = format!(
+                "{replica} has {} entries to apply",
+                raft.commit - raft.applied
+            );
+            HealthFinding::new(FindingKind::Lag, cause, CATCH_UP)
+        } else {
+            return None;
+        })
+    }
+}
