@@ -38,7 +38,7 @@ impl Directory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{cluster::Members, env::Clock, types::NodeId};
+    use crate::{Members, env::Clock, types::NodeId};
 
     #[test]
     fn learners_alone_do_not_dismiss_the_sole_voter() {

@@ -40,7 +40,7 @@ pub async fn rewind(
     Ok(true)
 }
 
-/// Returns the last catalog whose tables are present, and the manifest's epoch. `None` if that is the newest, or there is none.
+/// Returns the last catalog whose tables are present, and the manifest's epoch. `None` if that is the newest.
 async fn earlier_catalog(disk: &dyn Disk, dir: &str) -> Result<Option<(Catalog, u64)>> {
     let path = names::path(dir, names::MANIFEST);
     let bytes = load(disk, &path).await?;
@@ -49,14 +49,15 @@ async fn earlier_catalog(disk: &dyn Disk, dir: &str) -> Result<Option<(Catalog, 
     if present.cover(&newest) {
         return Ok(None);
     }
-    let mut last = None;
+    // A manifest that was rewritten lacks its earlier catalogs, but every database has begun empty.
+    let mut last = Catalog::default();
     replay_visiting(&bytes, &path, |catalog| {
         if present.cover(catalog) {
-            last = Some(catalog.clone());
+            last = catalog.clone();
         }
     })?;
     let next_id = newest.next_id;
-    Ok(last.map(|last| (Catalog { next_id, ..last }, epoch)))
+    Ok(Some((Catalog { next_id, ..last }, epoch)))
 }
 
 impl PresentTables {

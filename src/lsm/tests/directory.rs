@@ -230,3 +230,18 @@ fn a_manifest_that_is_ahead_of_its_tables_is_rewound_only_with_consent() {
         }
     });
 }
+
+#[test]
+fn a_manifest_without_a_complete_catalog_is_rewound_to_an_empty_one() {
+    block_on(async {
+        let (disk, _) = sample().await;
+        // An opening rewrites the manifest.
+        open(&disk).await.expect("a database");
+        let disk = disk.restart();
+        disk.remove("db/000000000001.table").await.expect("a table");
+        let rewound = rewind(Arc::new(disk.clone()), "db", bytes::Bytes::is_empty).await;
+        assert!(rewound.expect("the disk works"));
+        let db = open(&disk).await.expect("a database");
+        assert_agrees(&db, &Model::default(), 1).await;
+    });
+}

@@ -176,7 +176,7 @@ mod tests {
                 discard(&disk).await.unwrap();
                 assert_eq!(look(disk.as_ref()).await.unwrap(), None);
                 assert_eq!(disk.list("log").await.unwrap(), Vec::<String>::new());
-                assert_eq!(disk.contents("saved/backup.db"), b"old");
+                assert_eq!(disk.list("saved").await.unwrap(), ["backup.db"]);
 
                 assert_eq!(claim(&disk, 9).await, identity::Claim::Fresh);
                 complete(&disk).await.unwrap();

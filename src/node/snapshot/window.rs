@@ -165,7 +165,8 @@ mod tests {
         fn transfer(&self, chunk_bytes: usize) -> (u64, usize) {
             let mut window = Window::new(chunk_bytes);
             let (mut sent, mut expected, mut most) = (0, 0, 0);
-            let (mut queued, mut acks) = (VecDeque::new(), VecDeque::new());
+            let mut queued = VecDeque::<u32>::new();
+            let mut acks = VecDeque::<(u64, u32, bool)>::new();
             for now_ms in 0..1_000_000 {
                 while let Some(&(_, next, missing)) = acks.front().filter(|(at, ..)| *at <= now_ms)
                 {
