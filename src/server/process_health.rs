@@ -19,7 +19,7 @@ use crate::{
     backup::BackupError,
     config::BackupSchedule,
     env::{Clock, ProcessUsage},
-    gateway::health::{ArchiveFacts, BackupFacts, CertificateExpiry, ProcessFacts},
+    gateway::health::{ArchiveFacts, BackupFacts, CertificateExpiry, ProcessFacts, ResourceUse},
     lifecycle::BackupObserver,
     tls::TlsContext,
 };
@@ -34,7 +34,7 @@ pub(crate) struct ProcessHealth {
     backups: Option<Arc<BackupResults>>,
     syncs: Option<Arc<RecentSyncs>>,
     /// The last measurement. Counting the open files takes too long for each report.
-    usage: Arc<Mutex<Option<ProcessUsage>>>,
+    usage: Arc<Mutex<ProcessUsage>>,
     data_dir: String,
 }
 
@@ -77,11 +77,19 @@ impl ProcessHealth {
                 file: file.display().to_string(),
                 expires_s,
             });
+        let usage = *self.usage.lock();
         ProcessFacts {
             certificates: certificates.collect(),
             backup: self.backups.as_deref().map(BackupResults::facts),
             syncs: (self.syncs.as_deref().map(RecentSyncs::counts)).unwrap_or_default(),
-            usage: *self.usage.lock(),
+            memory: ResourceUse {
+                used: usage.resident_bytes,
+                limit: usage.memory_limit_bytes,
+            },
+            files: ResourceUse {
+                used: usage.open_files,
+                limit: usage.open_files_max,
+            },
             data_dir: self.data_dir.clone(),
         }
     }
@@ -89,7 +97,7 @@ impl ProcessHealth {
     /// Keeps the resources and the certificates current. Peers seldom open a connection, so their port would not notice a renewal.
     pub async fn refresh(self, clock: Clock) {
         loop {
-            let usage = ProcessUsage::measure();
+            let usage = ProcessUsage::measure().unwrap_or_default();
             *self.usage.lock() = usage;
             clock.sleep(REFRESH_INTERVAL).await;
             for port in &self.ports {

@@ -153,7 +153,11 @@ impl Gateway {
                 None => LeaderKnowledge::Unasked,
             },
             is_disputed: self.host.is_disputed(id),
-            failing: (self.failures).duration(id, self.host.term(id), self.clock.now_us()),
+            failing: (self.failures).duration(
+                id,
+                own.map(|it| it.raft).unwrap_or_default(),
+                self.clock.now_us(),
+            ),
             own: own.cloned(),
         };
         let system = replica(SHARD).map(|it| facts(SHARD, &it.roster.membership, Some(it)));

@@ -36,7 +36,10 @@ mod trends;
 mod writes;
 
 pub use self::{
-    process::{ArchiveFacts, BackupFacts, CertificateExpiry, ProcessFacts, SLOW_SYNC, SyncCounts},
+    process::{
+        ArchiveFacts, BackupFacts, CertificateExpiry, ProcessFacts, ResourceUse, SLOW_SYNC,
+        SyncCounts,
+    },
     report::{FindingKind, HealthFinding, HealthReport, MemberAnswer, Severity, ShardQuorum},
 };
 pub(super) use self::{trends::Trends, writes::FailedWrites};

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use super::{FindingKind, HealthFinding, facts::HealthFacts, rules::FREE_SPACE};
-use crate::env::ProcessUsage;
 
 /// The time before its end from which on a certificate is a finding, in seconds.
 const CERTIFICATE_NOTICE_S: u64 = 7 * DAY_S;
@@ -35,8 +34,10 @@ pub struct ProcessFacts {
     pub backup: Option<BackupFacts>,
     /// The syncs of the log in the last minutes.
     pub syncs: SyncCounts,
-    /// Its memory and files; `None` if the system does not tell.
-    pub usage: Option<ProcessUsage>,
+    /// Its resident memory in bytes.
+    pub memory: ResourceUse,
+    /// Its open files.
+    pub files: ResourceUse,
     /// The path of the data directory, for remedies.
     pub data_dir: String,
 }
@@ -70,6 +71,15 @@ pub struct ArchiveFacts {
     pub until_s: u64,
     /// True from a failure until the archive is complete again.
     pub has_failed: bool,
+}
+
+/// The use of a limited resource. Both numbers are 0 if the system does not tell.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ResourceUse {
+    /// The amount in use.
+    pub used: u64,
+    /// The amount that the process may use.
+    pub limit: u64,
 }
 
 /// Numbers of syncs.
@@ -132,8 +142,7 @@ impl HealthFacts {
     }
 
     fn of_memory(&self) -> Option<HealthFinding> {
-        let usage = self.process.usage?;
-        let (used, limit) = (usage.resident_bytes, usage.memory_limit_bytes);
+        let ResourceUse { used, limit } = self.process.memory;
         exceeds(used, limit, MEMORY_PERCENT_MAX).then(|| {
             let (name, used, limit) = (self.name(self.node), used >> 20, limit >> 20);
             let cause = format!("{name} uses {used} of its {limit} MiB of memory");
@@ -143,8 +152,7 @@ impl HealthFacts {
     }
 
     fn of_files(&self) -> Option<HealthFinding> {
-        let usage = self.process.usage?;
-        let (used, limit) = (usage.open_files, usage.open_files_max);
+        let ResourceUse { used, limit } = self.process.files;
         exceeds(used, limit, FILES_PERCENT_MAX).then(|| {
             let name = self.name(self.node);
             let cause = format!("{name} has {used} open files, and may have {limit}");

@@ -8,7 +8,7 @@ use super::{
     *,
 };
 use crate::{
-    env::ProcessUsage,
+    node::RaftStatus,
     raft::{Aim, Membership},
     types::{NodeId, ShardId},
 };
@@ -239,22 +239,33 @@ fn failing_writes_are_critical_without_a_known_cause() {
 }
 
 #[test]
-fn failures_count_until_a_success_a_new_term_or_a_quiet_time() {
+fn failures_count_until_a_success_a_working_leader_or_a_quiet_time() {
     let (writes, shard) = (FailedWrites::default(), ShardId(1));
     let us = |seconds: u64| seconds * 1_000_000;
-    let seconds = |term, now_s| writes.duration(shard, term, us(now_s)).as_secs();
-    writes.fail(shard, 7, us(10), us(12));
-    writes.fail(shard, 7, us(16), us(18));
+    let raft = |term, applied| RaftStatus {
+        term,
+        applied,
+        ..RaftStatus::default()
+    };
+    let first = raft(7, 100);
+    let fail = |began_s, ended_s| writes.fail(shard, first, us(began_s), us(ended_s));
+    let seconds = |raft, now_s| writes.duration(shard, raft, us(now_s)).as_secs();
+    fail(10, 12);
+    fail(16, 18);
     writes.succeed(ShardId(2), us(18));
-    assert_eq!([seconds(7, 20), seconds(8, 20), seconds(7, 40)], [8, 0, 0]);
-    writes.fail(shard, 8, us(20), us(21));
-    assert_eq!(seconds(8, 21), 11, "the new leader is no better");
-    writes.fail(shard, 8, us(50), us(51));
-    assert_eq!(seconds(8, 51), 1);
+    let later = [raft(7, 101), raft(8, 100), raft(8, 101)];
+    assert_eq!(later.map(|raft| seconds(raft, 20)), [8, 8, 0]);
+    assert_eq!(seconds(first, 40), 0);
+    fail(50, 51);
+    assert_eq!(seconds(first, 51), 1);
     writes.succeed(shard, us(55));
-    assert_eq!(seconds(8, 55), 0);
-    writes.fail(shard, 8, us(51), us(56));
-    assert_eq!(seconds(8, 56), 1, "another write has succeeded meanwhile");
+    assert_eq!(seconds(first, 55), 0);
+    fail(51, 56);
+    assert_eq!(
+        seconds(first, 56),
+        1,
+        "another write has succeeded meanwhile"
+    );
 }
 
 #[test]
@@ -307,16 +318,11 @@ fn a_dead_voter_is_replaced_and_a_dead_learner_removed() {
 
 #[test]
 fn resources_have_the_limits_of_their_alerts() {
-    let found_with = |slow, resident_bytes, open_files| {
+    let found_with = |slow, memory, files| {
         let mut facts = five_nodes(&[]);
         facts.process.syncs = SyncCounts { all: 2_000, slow };
-        facts.process.usage = Some(ProcessUsage {
-            resident_bytes,
-            memory_limit_bytes: 100,
-            open_files,
-            open_files_max: 100,
-            ..ProcessUsage::default()
-        });
+        let percent = |used| ResourceUse { used, limit: 100 };
+        (facts.process.memory, facts.process.files) = (percent(memory), percent(files));
         Vec::from_iter(found(&facts).into_iter().map(|it| it.0))
     };
     assert_eq!(found_with(20, 90, 80), []);

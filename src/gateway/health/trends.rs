@@ -79,7 +79,7 @@ impl Trends {
         TrendFacts {
             stuck,
             leading: self.leadership.observe(term, now),
-            even_voters: (self.even_voters).observe(voters.filter(|it| it % 2 == 0), now),
+            even_voters: (self.even_voters).observe(voters.filter(|it| it.is_multiple_of(2)), now),
             elections: self.count_elections(system.raft.leader_changes, now),
         }
     }

@@ -6,8 +6,8 @@ use parking_lot::Mutex;
 
 use crate::{
     Gateway,
-    node::{RequestError, WriteResult},
-    types::{ShardId, Term},
+    node::{RaftStatus, RequestError, WriteResult},
+    types::ShardId,
 };
 
 /// The time for which a failure counts, in microseconds. A node that gets no more writes cannot learn that they work again.
@@ -25,8 +25,8 @@ pub(crate) struct FailedWrites(Mutex<BTreeMap<ShardId, FailureSeries>>);
 struct FailureSeries {
     /// The beginning of the first failed write, or the last success if that was later.
     began_us: u64,
-    /// The end of the last failed write, and the term of the shard at that time; `None` after a success.
-    last: Option<(u64, Term)>,
+    /// The end of the last failed write, and this node's replica at that time; `None` after a success.
+    last: Option<(u64, RaftStatus)>,
 }
 
 /// An attempt to write. It counts as unanswered if it is dropped without a result, because its caller has left.
@@ -46,20 +46,22 @@ impl FailedWrites {
         self.0.lock().insert(shard, series);
     }
 
-    pub(super) fn fail(&self, shard: ShardId, term: Term, began_us: u64, now_us: u64) {
+    pub(super) fn fail(&self, shard: ShardId, raft: RaftStatus, began_us: u64, now_us: u64) {
         let mut all = self.0.lock();
         let series = all.entry(shard).or_default();
         if (series.last).is_none_or(|(ended_us, _)| began_us >= ended_us + MEMORY_US) {
             series.began_us = series.began_us.max(began_us);
         }
-        series.last = Some((now_us, term));
+        series.last = Some((now_us, raft));
     }
 
-    /// Returns the time for which the writes to a shard have failed. It is zero if the last failure is old, or of an earlier term.
-    pub(super) fn duration(&self, shard: ShardId, term: Term, now_us: u64) -> Duration {
+    /// Returns the time for which the writes to a shard have failed. It is zero if the last failure is old, or if entries were
+    /// applied under a later leader. A new term alone proves nothing, since leaders that cannot commit follow each other.
+    pub(super) fn duration(&self, shard: ShardId, raft: RaftStatus, now_us: u64) -> Duration {
         let series = self.0.lock().get(&shard).copied().unwrap_or_default();
+        let has_recovered = |then: RaftStatus| raft.term > then.term && raft.applied > then.applied;
         match series.last {
-            Some((ended_us, then)) if then == term && now_us < ended_us + MEMORY_US => {
+            Some((ended_us, then)) if now_us < ended_us + MEMORY_US && !has_recovered(then) => {
                 Duration::from_micros(ended_us.saturating_sub(series.began_us))
             }
             _ => Duration::ZERO,
@@ -101,8 +103,8 @@ impl WatchedWrite<'_> {
         if gateway.is_leader_absent_for(|it| it == shard) || gateway.host.is_disputed(shard) {
             return;
         }
-        let (term, now_us) = (gateway.host.term(shard), gateway.clock.now_us());
-        gateway.failures.fail(shard, term, self.began_us, now_us);
+        let raft = gateway.host.standing(shard).unwrap_or_default();
+        (gateway.failures).fail(shard, raft, self.began_us, gateway.clock.now_us());
     }
 }
 
