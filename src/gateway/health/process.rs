@@ -194,10 +194,9 @@ impl HealthFacts {
         (age_s > age_s_max).then(|| finding.lasting(Duration::from_secs(age_s)))
     }
 
-    /// Only the leader archives. Without a backup there is nothing to add to, which is another finding.
+    /// Only the leader archives.
     fn of_archive(&self) -> Option<HealthFinding> {
-        let backup = self.process.backup.filter(|it| it.latest_s != 0)?;
-        let (archive, leading) = (backup.archive?, self.trends.leading?);
+        let (archive, leading) = (self.process.backup?.archive?, self.trends.leading?);
         let age_s = (self.now_s.saturating_sub(archive.until_s)).min(leading.as_secs());
         (archive.has_failed || age_s > BACKUP_PATIENCE_S).then(|| {
             let name = self.name(self.node);

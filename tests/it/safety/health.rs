@@ -54,7 +54,6 @@ async fn command_console_and_alerts_agree_in_each_state() {
         "writes-failing",
         "log-conflict",
         "even-voters",
-        "archive-stopped",
         "slow-disk",
         "frequent-elections",
         "memory-high",
@@ -196,7 +195,12 @@ async fn neglect_a_node(seen: &mut SeenKinds) -> bool {
     let backups = "--backup-to no-folder/backups --backup-every 1s";
     let flags = format!("--allow-plain --cert-file node.crt --key-file node.key {backups}");
     serve(&mut cluster, &flags).await;
-    let neglected = ["certificate-expiring", "backup-failed", "backup-overdue"];
+    let neglected = [
+        "certificate-expiring",
+        "backup-failed",
+        "backup-overdue",
+        "archive-stopped",
+    ];
     seen.expect(&nodes, &neglected).await;
     let flags = "--allow-plain --cert-file old.crt --key-file old.key";
     serve(&mut cluster, flags).await;
