@@ -190,7 +190,7 @@ fn a_transfer_keeps_to_its_rate_and_its_window() {
         // Without replies the window limits the number of chunks in transit.
         let mut silent = Transfer::begin(&source, 1, 2);
         let mut fresh = Receiving::new(MemDisk::new()).await;
-        while silent.sent == 0 {
+        while silent.sent < WINDOW_CHUNKS_MIN {
             for body in silent.wire.take() {
                 match body {
                     PeerBody::SnapshotChunk(_) => silent.sent += 1,
@@ -203,10 +203,14 @@ fn a_transfer_keeps_to_its_rate_and_its_window() {
             yield_now().await;
         }
         for _ in 0..1_000 {
-            silent.sent += silent.wire.take().len();
+            for body in silent.wire.take() {
+                // After a timeout some chunks are repeated.
+                if let PeerBody::SnapshotChunk(chunk) = body {
+                    assert!((chunk.sequence as usize) < WINDOW_CHUNKS_MIN);
+                }
+            }
             yield_now().await;
         }
-        assert_eq!(silent.sent, WINDOW_CHUNKS_MIN);
     });
 }
 
