@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Gateway, SHARD};
 use crate::{
     env::task::timeout,
-    machine::{Caller, KeyRange, ShardSet, Snapshot},
+    machine::{Caller, KeyRange, Snapshot},
     node::{AppliedEntries, RequestError},
     types::LogPosition,
 };
@@ -28,7 +28,7 @@ impl Gateway {
             let RequestError::Unavailable(reason) = error else {
                 return error;
             };
-            if self.host.disputed_shard(ShardSet::default).is_some() {
+            if self.host.is_disputed(SHARD) {
                 return RequestError::Unavailable(reason);
             }
             RequestError::Unavailable(with_snapshot_remedy(&reason))

@@ -9,7 +9,7 @@ use crate::{
         Access, Expiry, Footprint, KeyRange, Reader, Reply, Request, ShardCommand, ShardSet,
         SlotMap,
     },
-    node::{RequestError, WriteResult, describe_dispute},
+    node::{RequestError, WriteResult},
     types::{Revision, ShardId},
 };
 
@@ -72,7 +72,7 @@ impl Gateway {
     }
 
     /// Completes a read of these keys, which may wait for data shards. Errors: one of them is not up to date by the deadline,
-    /// or is disputed.
+    /// or its replica may be wrong.
     pub(super) fn await_shards<T>(
         &self,
         reader: &Reader,
@@ -92,11 +92,11 @@ impl Gateway {
         mut read: impl Future<Output = T> + Unpin,
     ) -> Result<T, RequestError> {
         let needed = || reader.slot_map().as_ref().map(&needs).unwrap_or_default();
-        while let Some(shard) = self.host.disputed_shard(needed)
+        while let Some(reason) = self.host.read_refusal(needed)
             && !reader.is_stale()
         {
             if !Box::pin(self.pause(context)).await {
-                return Err(RequestError::Unavailable(describe_dispute(shard)));
+                return Err(RequestError::Unavailable(reason));
             }
         }
         let mut patience = self.patience(context);

@@ -150,6 +150,7 @@ impl Node {
         if let (Some(handle), Some(running)) = (handle, running) {
             running.stop(&handle.reader).await;
             node.findings.disputed.set(shard, false);
+            node.findings.unmatched.set(shard, false);
             node.findings.verifying.set(shard, false);
             tracing::info!("{shard}: stopped the replica; removing its data");
         }

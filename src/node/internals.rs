@@ -123,9 +123,10 @@ impl Node {
         self.inner.findings.disagreement.notified().await;
     }
 
-    /// Returns a shard whose replica on this node is disputed: the system group, or one of the data shards that are `needed`.
-    pub fn disputed_shard(&self, needed: impl FnOnce() -> ShardSet) -> Option<ShardId> {
-        self.inner.findings.disputed.among(needed)
+    /// Returns the reason why a linearizable read cannot rely on this node's replicas of the system group, and of the data shards
+    /// that are `needed`.
+    pub fn read_refusal(&self, needed: impl Fn() -> ShardSet) -> Option<String> {
+        (self.inner.findings).read_refusal(&self.inner.system.reader, needed)
     }
 
     /// Returns true if this node's replica of one shard is disputed.

@@ -63,7 +63,8 @@ impl Node {
             let reported = reported.get(shard.0 as usize - 1).copied().unwrap_or(0);
             let is_current = self.replica(shard).is_some_and(|replica| {
                 let raft = replica.board.read();
-                !raft.recovering && !raft.lacks_state && replica.reader.revision() >= reported
+                let is_whole = !raft.recovering && !raft.lacks_state;
+                is_whole && !findings.unmatched.has(shard) && replica.reader.revision() >= reported
             });
             let state = match is_current {
                 _ if findings.disputed.has(shard) => return Some(describe_dispute(shard)),

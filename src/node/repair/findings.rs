@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use crate::{
     env::task::Notify,
-    machine::ShardSet,
+    machine::{Reader, ShardSet},
     node::shard::{SYSTEM, data_shards},
     types::{NodeId, ShardId},
 };
@@ -33,8 +33,26 @@ pub(crate) struct Findings {
     pub verifying: ReplicaFlags,
     /// The replicas that differ from others, while it is unknown which are right.
     pub disputed: ReplicaFlags,
+    /// The data replicas whose log is not known to match a leader's, since the start or a conflict. A read asks only the system
+    /// group for its revision, which a history that has lost may have reached too.
+    pub unmatched: ReplicaFlags,
     /// The newest cluster version that the last process of each other member has reported; 0 for release 0.3, which reports none.
     pub versions: Mutex<BTreeMap<NodeId, u32>>,
+}
+
+impl Findings {
+    /// Returns the reason why a linearizable read cannot rely on this node's replicas of the system group, which `system` reads,
+    /// and of the data shards that are `needed`.
+    pub fn read_refusal(&self, system: &Reader, needed: impl Fn() -> ShardSet) -> Option<String> {
+        if let Some(shard) = self.disputed.among(&needed) {
+            return Some(describe_dispute(shard));
+        }
+        let local = || ShardSet::from_iter(needed().iter().filter(|it| !system.is_remote(*it)));
+        let ShardId(shard) = self.unmatched.among(local)?;
+        Some(format!(
+            "shard {shard} is unavailable, or its leader has not confirmed the replica on this node yet"
+        ))
+    }
 }
 
 /// A flag for each replica of a node.

@@ -6,7 +6,10 @@
 
 use super::marks::{EVIDENCE, Repair, RepairCause};
 use crate::{
-    node::replica::{applier::ApplierJob, group::RaftGroup},
+    node::{
+        replica::{applier::ApplierJob, group::RaftGroup},
+        shard::SYSTEM,
+    },
     raft::{LogConflict, LossFinding, Message},
     types::NodeId,
 };
@@ -26,6 +29,7 @@ impl ReportedLosses {
     /// Reports a change of the losses that Raft knows of, and has a replica that contradicts a majority repaired.
     pub(crate) fn report(&mut self, group: &mut RaftGroup) {
         self.record_finding(group);
+        show_match(group);
         let brief = group.raft.brief();
         let losses = ReportedLosses {
             recovering: brief.recovering,
@@ -89,6 +93,16 @@ impl ReportedLosses {
     pub(crate) fn recorded(group: &mut RaftGroup) {
         group.raft.loss_recorded();
         group.findings.loss.notify_one();
+    }
+}
+
+/// Tells the node whether the log of a data replica is known to match its leader's.
+fn show_match(group: &RaftGroup) {
+    let (unmatched, shard) = (&group.findings.unmatched, group.outbox.shard);
+    if group.contradicts_leader() {
+        unmatched.set(shard, shard != SYSTEM);
+    } else if unmatched.has(shard) && group.follows_current_leader() {
+        unmatched.set(shard, false);
     }
 }
 

@@ -86,6 +86,17 @@ impl RaftGroup {
         self.raft.leader() == Some(self.outbox.node)
     }
 
+    /// Returns true if this term has a leader, and this replica has committed one of its entries.
+    pub fn follows_current_leader(&self) -> bool {
+        let committed = self.raft.position(self.raft.commit());
+        self.raft.leader().is_some() && committed.is_some_and(|at| at.term == self.raft.term())
+    }
+
+    /// Returns true if this replica does not lead, and has committed an entry that another log contradicts.
+    pub fn contradicts_leader(&self) -> bool {
+        self.raft.brief().conflict.is_some() && !self.is_leader()
+    }
+
     /// Returns true if an entry of this term is applied, and so all that earlier leaders have committed.
     pub fn has_applied_own_term(&self) -> bool {
         let applied = self.raft.base_at(self.raft.brief().applied);

@@ -38,6 +38,7 @@ impl RecoveredShard {
         restored: Restored,
         store: &mut LogStore,
     ) -> Result<Self, StartError> {
+        node.findings.unmatched.set(shard, shard != SYSTEM);
         let marks = RepairMarks::new(&node.environment.disk, shard);
         let repair = marks.begin(node.environment.clock.wall_ms()).await?;
         let restored = match repair.as_ref().map(|repair| repair.cause) {

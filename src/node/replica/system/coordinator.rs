@@ -25,7 +25,6 @@ use crate::{
         ClientTxn, MachineError, Reader, ShardCommand, ShardOrder, ShardSet, SlotMap, TxnBatch,
     },
     node::{
-        describe_dispute,
         replica::{
             group::RaftGroup,
             proposer::{Proposer, RequestStep},
@@ -109,7 +108,7 @@ impl Coordinator {
         }
     }
 
-    /// Returns the refusal of a transaction that a shard would refuse alone: it is disputed here, or lacks the space for a put.
+    /// Returns the refusal of a transaction that a shard would refuse alone: its replica here may be wrong, or it lacks the space for a put.
     pub fn refusal(
         &self,
         group: &RaftGroup,
@@ -117,8 +116,9 @@ impl Coordinator {
         map: &SlotMap,
         txn: &ClientTxn,
     ) -> Option<LeaderResult> {
-        if let Some(shard) = (group.findings.disputed).among(|| txn.footprint.touched(map)) {
-            return Some(LeaderResult::NotDone(describe_dispute(shard)));
+        let touched = || txn.footprint.touched(map);
+        if let Some(reason) = group.findings.read_refusal(&self.reader, touched) {
+            return Some(LeaderResult::NotDone(reason));
         }
         let written = txn.may_put().then(|| txn.footprint.written(map))?;
         let is_short = self.reader.with_order(|order| {

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use sisyphus::{
     gateway::SHARD,
-    machine::{SHARDS_MAX, ShardSet},
+    machine::SHARDS_MAX,
     types::{NodeId, ShardId},
 };
 use tokio::time::sleep;
@@ -108,7 +108,8 @@ impl World {
 
     fn disputed_shard(&self, node: NodeId) -> Option<ShardId> {
         let server = self.server(node)?;
-        server.disputed_shard(|| ShardSet::all(SHARDS_MAX))
+        let mut shards = (0..=SHARDS_MAX).map(ShardId);
+        shards.find(|shard| server.is_disputed(*shard))
     }
 
     /// Returns true for an original. Without any, the operator reads the value.
