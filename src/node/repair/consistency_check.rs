@@ -337,7 +337,8 @@ impl ConsistencyCheck {
 
     /// Has this replica repaired, because a value after an entry is not the right one.
     fn outvote(&mut self, group: &RaftGroup, index: Index, what: &str, right: u64) {
-        if self.trust == Trust::Kept || self.outvoted.is_some() {
+        // A conflict of logs has its own repair, which discards the log too.
+        if self.trust == Trust::Kept || self.outvoted.is_some() || group.contradicts_leader() {
             return;
         }
         let shard = group.outbox.shard;
