@@ -32,8 +32,9 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest wait for the first election of a sole initial member.
 const FIRST_ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The longest wait at shutdown for the marker that keeps etcd out.
-const MARKER_TIMEOUT: Duration = Duration::from_secs(1);
+/// The longest wait at shutdown for the marker that keeps etcd out. It follows a pause of the node's introduction, two commits,
+/// and several syncs.
+const MARKER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The parts of a node that knows which member it is.
 pub struct NodeAssembly {
