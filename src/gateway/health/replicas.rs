@@ -67,7 +67,8 @@ impl HealthFacts {
                 waiting,
             )
         } else if raft.recovering {
-            let cause = format!("{replica} does not vote until a leader has restored its log");
+            let cause =
+                format!("{replica} has lost log entries, and waits for a leader to restore them");
             HealthFinding::new(FindingKind::Repair, cause, waiting)
         } else if raft.is_stalled {
             let cause =
