@@ -25,7 +25,7 @@ use std::{
     time::Duration,
 };
 
-use super::window::Window;
+use super::window::TransferWindow;
 use crate::{
     env::{
         rare,
@@ -96,7 +96,7 @@ struct ActiveTransfer {
     resumed: bool,
     /// The revision after which the transfer begins; 0 if it contains the whole state.
     since: Revision,
-    window: Window,
+    window: TransferWindow,
     /// The number of the next chunk.
     next: u32,
     patience: Duration,
@@ -142,7 +142,7 @@ impl ActiveTransfer {
         ActiveTransfer {
             progress_us: resources.pace.clock.now_us(),
             leads_until_bytes: resources.applied_bytes.load(Relaxed),
-            window: Window::new(resources.chunk_bytes),
+            window: TransferWindow::new(resources.chunk_bytes),
             outgoing,
             resources,
             resumed: false,

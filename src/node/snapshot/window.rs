@@ -22,7 +22,7 @@ pub(crate) const WINDOW_CHUNKS_MAX: usize = 64;
 const WINDOW_BYTES_MAX: usize = 4 << 20;
 
 /// The unacknowledged chunks of a transfer.
-pub(super) struct Window {
+pub(super) struct TransferWindow {
     /// The chunks in order, each with the time at which it was first sent, in microseconds.
     chunks: VecDeque<(SnapshotChunk, u64)>,
     /// The number of the first chunks that are in transit. The others are to be sent again.
@@ -41,10 +41,10 @@ pub(super) struct Window {
     lost: Option<u32>,
 }
 
-impl Window {
+impl TransferWindow {
     /// Creates an empty window for chunks of this size.
-    pub fn new(chunk_bytes: usize) -> Window {
-        Window {
+    pub fn new(chunk_bytes: usize) -> TransferWindow {
+        TransferWindow {
             chunks: VecDeque::new(),
             in_transit: 0,
             fitting: (WINDOW_BYTES_MAX / chunk_bytes).max(1),
@@ -163,7 +163,7 @@ mod tests {
     impl Receiver {
         /// Returns the duration of a transfer, and the greatest number of chunks in its window.
         fn transfer(&self, chunk_bytes: usize) -> (u64, usize) {
-            let mut window = Window::new(chunk_bytes);
+            let mut window = TransferWindow::new(chunk_bytes);
             let (mut sent, mut expected, mut most) = (0, 0, 0);
             let mut queued = VecDeque::<u32>::new();
             let mut acks = VecDeque::<(u64, u32, bool)>::new();
