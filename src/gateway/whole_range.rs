@@ -4,6 +4,9 @@
 //! one. Clients receive the pages one by one, or joined in one response, as most of etcd's expect. Few ranges are joined at
 //! a time; the others wait, so that the memory for them is bounded.
 //!
+//! A range with a limit that is too large ends early, with `more`: kube-apiserver asks for 10,000 keys whatever their size, and
+//! continues such a response. A sorted or filtered one has no such continuation, and is whole or refused.
+//!
 //! The ranges of a transaction cannot be read in pages. The state machine answers them whole, or refuses the transaction.
 
 use std::{future::ready, sync::Arc};
@@ -19,7 +22,7 @@ use crate::{
     types::key_after,
 };
 
-/// The most keys and values in one response, in bytes.
+/// The size of the keys and values at which a range with a limit ends early, in bytes.
 const RANGE_BYTES_MAX: usize = 128 << 20;
 
 /// The number of ranges that are joined at a time.
@@ -107,63 +110,81 @@ impl Gateway {
         Ok(page)
     }
 
-    /// Reads all keys that a query asks for. Errors: they are too large for one response.
+    /// Reads all keys that a query asks for. If they are too large for one response, a query with a limit gets the first ones, and
+    /// `more`. Errors: it has no limit.
     pub async fn read_whole(
         &self,
         query: Query,
         consistency: Consistency,
         context: &RequestContext,
     ) -> Result<ReadReply, RequestError> {
-        let mut joined = Vec::new();
-        let join = |kvs| {
-            joined.extend::<Vec<KeyValue>>(kvs);
-            ready(Ok(()))
+        let grow = |bytes| {
+            ready(match bytes > range_bytes_max() {
+                true => Err(RequestError::TooLarge(format!(
+                    "the range has more than {} bytes: read it in pages, with `limit`",
+                    range_bytes_max()
+                ))),
+                false => Ok(()),
+            })
         };
-        let read = self.read_whole_within(query, consistency, context, join);
+        let mut joined = Vec::new();
+        let join = |kvs: Vec<KeyValue>| {
+            let bytes = bytes_of(&kvs);
+            joined.extend(kvs);
+            bytes
+        };
+        let read = self.read_whole_within(query, consistency, context, grow, join);
         let mut reply = read.await?;
         reply.page.kvs.append(&mut joined);
         Ok(reply)
     }
 
-    /// Does the same. If there are several pages, their keys go to `join` instead of the reply. It waits for their memory.
+    /// Reads as many of these keys as `grow` permits, which is awaited with their memory in bytes. If there are several pages, their
+    /// keys go to `join` instead of the reply, which returns the memory that they take. Errors: `grow` refuses the first page, or
+    /// any page of a query without a limit.
     #[doc(hidden)]
     pub async fn read_whole_within<F: Future<Output = Result<(), RequestError>>>(
         &self,
         query: Query,
         consistency: Consistency,
         context: &RequestContext,
-        mut join: impl FnMut(Vec<KeyValue>) -> F,
+        grow: impl Fn(usize) -> F,
+        mut join: impl FnMut(Vec<KeyValue>) -> usize,
     ) -> Result<ReadReply, RequestError> {
+        let has_limit = query.limit > 0;
         let mut pages = RangePages::new(query, consistency);
         let mut reply = self.next_page(&mut pages, context).await?;
         if pages.is_complete() {
             return Ok(reply);
         }
         let _room = self.room_to_join(context).await?;
-        let mut bytes = 0;
+        let (mut kvs, mut more) = (std::mem::take(&mut reply.page.kvs), true);
+        let (mut stored_bytes, mut memory_bytes) = (0, 0);
         loop {
-            bytes += bytes_of(&reply);
-            let bytes_max = range_bytes_max();
-            if bytes > bytes_max {
-                let reason = format!(
-                    "the range has more than {bytes_max} bytes: read it in pages, with `limit`"
-                );
-                return Err(RequestError::TooLarge(reason));
+            let may_end = has_limit && stored_bytes > 0;
+            let page_bytes = bytes_of(&kvs);
+            stored_bytes += page_bytes;
+            if may_end && stored_bytes > range_bytes_max() {
+                rare::probe("a range ended before its limit");
+                return Ok(reply);
             }
-            let joined = join(std::mem::take(&mut reply.page.kvs));
-            self.wait_for_room(joined, context).await??;
+            let grown = self.wait_for_room(grow(memory_bytes + page_bytes), context);
+            match grown.await? {
+                Err(RequestError::TooLarge(_)) if may_end => return Ok(reply),
+                grown => grown?,
+            }
+            memory_bytes += join(kvs);
+            reply.page.more = more;
             if pages.is_complete() {
                 return Ok(reply);
             }
             let next = self.next_page(&mut pages, context).await?.page;
-            reply.page.kvs = next.kvs;
-            reply.page.more = next.more;
+            (kvs, more) = (next.kvs, next.more);
         }
     }
 
-    /// Reads all keys of a query, filters and sorts them, and applies its limit. Errors: the result is too large for one
-    /// response. Before it grows further, `grow` is awaited with the memory that it takes, in bytes. `offload` runs long
-    /// work on another thread.
+    /// Reads all keys of a query, filters and sorts them, and applies its limit. Before the result grows further, `grow` is
+    /// awaited with the memory that it takes, in bytes. `offload` runs long work on another thread. Errors: `grow` refuses.
     #[doc(hidden)]
     pub async fn read_selected_within<F, O>(
         &self,
@@ -181,7 +202,7 @@ impl Gateway {
         if query.count_only {
             return self.read(query, consistency, context).await;
         }
-        let mut selector = Selector::new(selection, &query, range_bytes_max());
+        let mut selector = Selector::new(selection, &query, usize::MAX);
         let all = Query {
             limit: 0,
             keys_only: query.keys_only && selection.sort_by != SortBy::Value,
@@ -289,9 +310,8 @@ async fn sort<T: Send + 'static, O: Future<Output = Result<(), RequestError>>>(
 }
 
 /// Returns the size of the keys and values of a page.
-fn bytes_of(reply: &ReadReply) -> usize {
-    let sizes = reply.page.kvs.iter();
-    sizes.map(|kv| kv.key.len() + kv.value.len()).sum()
+fn bytes_of(kvs: &[KeyValue]) -> usize {
+    kvs.iter().map(|kv| kv.key.len() + kv.value.len()).sum()
 }
 
 fn range_bytes_max() -> usize {

@@ -16,7 +16,7 @@ use sisyphus_sim_core::{
     trace::{describe_difference, describe_keys, describe_kv},
 };
 
-use super::reference::ReferenceStore;
+use super::reference::{ReferenceStore, end_early};
 
 /// Checks the reply of `node` to `query`: `page`, read at `revision`.
 pub(super) fn check_page(
@@ -54,7 +54,10 @@ pub(super) fn check_arranged(
         );
         return Err(Violation::new("SNAP", what));
     }
-    let expected = arranged(reference, query, arrangement, at);
+    let mut expected = arranged(reference, query, arrangement, at);
+    if *arrangement == Arrangement::default() {
+        end_early(&mut expected, query, page.kvs.len());
+    }
     if expected == *page {
         return Ok(());
     }

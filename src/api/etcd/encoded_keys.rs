@@ -18,15 +18,17 @@ pub struct EncodedKeys {
 }
 
 impl EncodedKeys {
-    /// Appends the keys of a page.
-    pub fn add(&mut self, kvs: Vec<KeyValue>) {
+    /// Appends the keys of a page. Returns the size of their encoding.
+    pub fn add(&mut self, kvs: Vec<KeyValue>) -> usize {
         let page = RangeResponse {
             kvs: kvs.into_iter().map(key_value).collect(),
             ..RangeResponse::default()
         };
         let page = page.encode_to_vec();
-        self.bytes += page.len();
+        let bytes = page.len();
+        self.bytes += bytes;
         self.pages.push(page.into());
+        bytes
     }
 
     /// Decodes the keys into a response, before those that it has.

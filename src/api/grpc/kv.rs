@@ -19,6 +19,7 @@ use crate::{
     },
     gateway::{Consistency, RangePages, RequestContext, WriteReply},
     machine::{RangeEnd, Txn},
+    node::RequestError,
     proto::etcdserverpb::{
         CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
         PutResponse, RangeRequest, RangeResponse, RangeStreamResponse, TxnRequest, TxnResponse,
@@ -28,6 +29,9 @@ use crate::{
 
 /// The [weight](etcd::txn_weight) of the heaviest transaction that is parsed on a thread of the runtime.
 const INLINE_WEIGHT_MAX: usize = 128 << 10;
+
+/// The size of the largest list in bytes. gRPC clients accept no message of 2 GiB.
+const LIST_BYTES_MAX: usize = 2_000_000_000;
 
 /// Implementation of etcd's KV service.
 #[derive(Clone)]
@@ -73,6 +77,9 @@ impl KvService {
             let memory: Option<&Arc<dyn ResponseMemory>> = extensions.get();
             async move {
                 match memory {
+                    _ if bytes > LIST_BYTES_MAX => Err(RequestError::TooLarge(format!(
+                        "a response cannot have more than {LIST_BYTES_MAX} bytes: read the range in pages, with `limit`"
+                    ))),
                     Some(memory) => memory.grow_list(bytes).await,
                     None => Ok(()),
                 }
@@ -104,11 +111,9 @@ impl KvService {
                 gateway.read(read.query, consistency, &context).await
             }
             None => {
-                let join = |kvs| {
-                    first_keys.add(kvs);
-                    grow(first_keys.bytes)
-                };
-                Box::pin(gateway.read_whole_within(read.query, consistency, &context, join)).await
+                let join = |kvs| first_keys.add(kvs);
+                let read = gateway.read_whole_within(read.query, consistency, &context, grow, join);
+                Box::pin(read).await
             }
         };
         let reply = reply.map_err(errors::of_request)?;

@@ -200,12 +200,11 @@ impl RequestMemory {
         self.keep(memory, |reserved| &reserved.response).await;
     }
 
-    /// Waits until a response may take `bytes`. Errors: it never may.
+    /// Waits until a response may take `bytes`. Errors: it never may, and keeps what it has.
     async fn await_turn(&self, bytes: usize) -> Result<(), RequestError> {
         let oversized = &self.0.connection.oversized;
         let reserved = &self.0.reserved;
-        let needs_turn = oversized.needs_turn(bytes);
-        if needs_turn.map_err(|error| self.give_up(error))? && reserved.turn.lock().is_none() {
+        if oversized.needs_turn(bytes)? && reserved.turn.lock().is_none() {
             // The client is not to blame for this wait.
             reserved.with_unread(UnreadResponse::suspend);
             let turn = oversized.clone().turn();
@@ -266,7 +265,8 @@ impl ResponseMemory for ServiceMemory {
         let usual_bytes = memory.0.connection.oversized.usual_bytes;
         memory.reserve_events(usual_bytes).await?;
         let turn = timeout(WATCH_WAIT, memory.await_turn(bytes)).await;
-        turn.map_err(|_| memory.give_up(no_memory_for_events()))??;
+        let turn = turn.unwrap_or_else(|_| Err(no_memory_for_events()));
+        turn.map_err(|error| memory.give_up(error))?;
         memory.0.reserved.with_unread(UnreadResponse::progressed);
         Ok(())
     }

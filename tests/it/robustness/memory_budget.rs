@@ -207,6 +207,45 @@ async fn a_list_beyond_the_budget_is_refused() {
     }
 }
 
+/// Reads the keys below `a` as kube-apiserver does. Returns the number of keys in each page.
+async fn list_in_pages(cluster: &Cluster, keys: usize) -> Vec<usize> {
+    let (mut key, mut pages) = (Bytes::from("a"), Vec::new());
+    loop {
+        let request = RangeRequest {
+            key,
+            range_end: "b".into(),
+            limit: 10_000,
+            ..RangeRequest::default()
+        };
+        let mut call = begin(cluster.address(0), "KV/Range", request, true).await;
+        let page: RangeResponse = call.next().await.unwrap();
+        assert_eq!(page.count as usize, keys - pages.iter().sum::<usize>());
+        pages.push(page.kvs.len());
+        if !page.more {
+            assert_eq!(pages.iter().sum::<usize>(), keys);
+            return pages;
+        }
+        key = [&page.kvs.last().unwrap().key[..], &[0]].concat().into();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_page_beyond_the_budget_gets_shorter() {
+    let cluster = filled("budget-pages", SMALL_BUDGET_MIB, TOO_MANY_KEYS).await;
+    assert!(list_in_pages(&cluster, TOO_MANY_KEYS).await.len() > 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_page_ends_at_128_mib_and_a_list_without_a_limit_does_not() {
+    let keys = 130;
+    let cluster = filled("budget-ample", 1_024, keys).await;
+    assert_eq!(list_in_pages(&cluster, keys).await, [127, 3]);
+    for order in [SortOrder::None, SortOrder::Descend] {
+        let listed = list(cluster.address(0).to_owned(), order).await;
+        assert_eq!(listed.unwrap(), keys);
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_list_that_is_not_read_loses_its_turn() {
     let cluster = filled("budget-unread", BUDGET_MIB, KEYS).await;

@@ -5,8 +5,7 @@
 use bytes::Bytes;
 use sisyphus::{
     cluster::Roster,
-    env::rare,
-    machine::{Access, AuthError, Caller, Query, ROOT, RangeEnd},
+    machine::{Access, AuthError, Caller, ROOT, RangeEnd, Selection},
     rpc::proto::{authpb, etcdserverpb as pb},
     types::Index,
 };
@@ -22,7 +21,7 @@ use super::{
     requests::{Translation, natural},
     window::CallWindow,
 };
-use crate::oracle::reference::{StoreMoment, stored_bytes};
+use crate::oracle::reference::{StoreMoment, end_early};
 
 /// A response under examination.
 pub(super) struct ReadCheck<'a> {
@@ -166,9 +165,13 @@ impl ReadCheck<'_> {
             if query.revision == 0 {
                 query.revision = revision;
             }
-            let whole = self
-                .header
-                .range(revision, &moment.read(&query, &selection)?);
+            let mut page = moment.read(&query, &selection)?;
+            if let Some(ApiResponse::Range(found)) = self.response
+                && selection == Selection::default()
+            {
+                end_early(&mut page, &query, found.kvs.len());
+            }
+            let whole = self.header.range(revision, &page);
             Ok(match window.facts.request {
                 ApiRequest::Range(_) => ApiResponse::Range(whole),
                 _ => ApiResponse::RangeStream(self.in_parts(whole)),
@@ -180,22 +183,6 @@ impl ReadCheck<'_> {
         };
         if self.response.is_none() && query.keys.end != RangeEnd::Single && self.has_compacted() {
             expected.insert(0, Err(ExpectedError::compacted()));
-        }
-        let is_large = |moment: StoreMoment<'_>| {
-            let all = Query {
-                revision: query.revision,
-                ..Query::of(query.keys.clone())
-            };
-            let page = moment.read(&all, &Default::default()).unwrap_or_default();
-            stored_bytes(&page.kvs) > rare::bound("the size of a range", 128 << 20, 512)
-        };
-        // An error does not say at which revision the node has read.
-        let oldest = match may_lag {
-            true => (window.reference).last_index_at(window.reference.at(from).compacted()),
-            false => from,
-        };
-        if self.response.is_none() && window.reference.since(oldest.min(from)).any(is_large) {
-            expected.insert(0, Err(ExpectedError::too_large()));
         }
         expected
     }

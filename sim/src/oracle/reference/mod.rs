@@ -29,7 +29,7 @@ use sisyphus_sim_core::api::has_unique_values;
 pub use self::{
     entries::{ExecutedCommand, OrderedEntry},
     moment::StoreMoment,
-    txn::{Changes, is_written_twice, stored_bytes},
+    txn::{Changes, end_early, is_written_twice},
     users::{ReferenceUser, ReferenceUsers},
 };
 use self::{moment::StateAfter, sessions::ReferenceSessions, state_kinds::StateKindIndex};

@@ -270,6 +270,18 @@ pub fn stored_bytes(kvs: &[KeyValue]) -> usize {
         .sum()
 }
 
+/// Cuts the page of a range in key order after the keys that were `found`, if its query has a limit and it is too large for one
+/// response. At least one key remains.
+pub fn end_early(page: &mut Page, query: &Query, found: usize) {
+    if query.limit > 0
+        && (1..page.kvs.len()).contains(&found)
+        && stored_bytes(&page.kvs) > rare::bound("the size of a range", 128 << 20, 512)
+    {
+        page.kvs.truncate(found);
+        page.more = true;
+    }
+}
+
 /// Returns true if two operations of a branch may write one key, unless both delete it.
 pub fn is_written_twice(txn: &Txn) -> bool {
     /// Adds the keys that an operation may write, each with true for a put.
