@@ -1,13 +1,21 @@
 //! The findings about a node's own replicas, and about their followers.
 
+use std::time::Duration;
+
 use super::{
     FindingKind, HealthFinding,
     facts::{HealthFacts, ShardFacts},
 };
-use crate::node::ShardStatus;
+use crate::{
+    node::{FollowerStatus, ShardStatus},
+    types::{NodeId, ShardId},
+};
 
 /// The number of entries by which a member may be behind its leader, and a state machine behind its log.
 const LAG_ENTRIES_MAX: u64 = 5_000;
+
+/// The time in which a voter that answers a new leader must have confirmed an entry. Until then its lag is unknown.
+const CONFIRMATION_PATIENCE: Duration = Duration::from_secs(5);
 
 /// The remedy for a replica that is far behind.
 const CATCH_UP: &str = "if it does not catch up, see docs/runbooks.md#sisyphuslag";
@@ -29,19 +37,31 @@ impl HealthFacts {
             );
             found.push(HealthFinding::new(FindingKind::Disputed, cause, remedy));
         }
-        for (member, follower) in &own.followers {
-            if let Some(lag) = follower.known_lag().filter(|lag| *lag > LAG_ENTRIES_MAX)
-                && shard.membership.is_voter(*member)
-            {
-                let cause = format!(
-                    "{} is {lag} entries behind in shard {id}",
-                    self.name(*member)
-                );
-                found.push(HealthFinding::new(FindingKind::Lag, cause, CATCH_UP).on(*member));
-            }
-        }
+        let voters = (own.followers.iter()).filter(|(id, _)| shard.membership.is_voter(**id));
+        found.extend(voters.filter_map(|(member, it)| self.of_follower(shard.id, *member, it)));
         found.iter_mut().for_each(|it| it.shard = Some(id));
         found
+    }
+
+    /// Returns the finding about a voter that is far behind this leader, or may be.
+    fn of_follower(
+        &self,
+        shard: ShardId,
+        member: NodeId,
+        follower: &FollowerStatus,
+    ) -> Option<HealthFinding> {
+        let (name, id) = (self.name(member), shard.0);
+        let unconfirmed = self.trends.unconfirmed.get(&(shard, member));
+        let cause = match follower.known_lag() {
+            Some(lag) if lag > LAG_ENTRIES_MAX => {
+                format!("{name} is {lag} entries behind in shard {id}")
+            }
+            None if unconfirmed.is_some_and(|time| *time > CONFIRMATION_PATIENCE) => {
+                format!("{name} is behind in shard {id}: it has stored no entry of its leader")
+            }
+            _ => return None,
+        };
+        Some(HealthFinding::new(FindingKind::Lag, cause, CATCH_UP).on(member))
     }
 
     /// Returns the gravest finding about the state of a `replica`.

@@ -8,7 +8,7 @@ use std::{
 use crate::{
     node::ShardStatus,
     raft::RoleName,
-    types::{Index, ShardId, Term},
+    types::{Index, NodeId, ShardId, Term},
 };
 
 /// The time for which an election is remembered.
@@ -26,6 +26,8 @@ pub(crate) struct Trends {
     even_voters: LastingState<usize>,
     /// The last applied entry of each shard that this node leads, while later ones wait.
     applied: BTreeMap<ShardId, LastingState<Index>>,
+    /// The first observation of each follower that answers this node, and has confirmed none of its entries.
+    unconfirmed: BTreeMap<(ShardId, NodeId), Duration>,
     /// The number of leaders of the system group that were observed.
     leaders: u64,
     /// The times of its latest elections.
@@ -41,6 +43,8 @@ pub(super) struct TrendFacts {
     pub even_voters: Option<Duration>,
     /// The time for which each shard that this node leads has had entries, and has applied none.
     pub stuck: BTreeMap<ShardId, Duration>,
+    /// The time for which each follower has answered this node, and has confirmed none of its entries.
+    pub unconfirmed: BTreeMap<(ShardId, NodeId), Duration>,
     /// The number of elections of the system group within [`ELECTIONS_WINDOW`].
     pub elections: usize,
 }
@@ -78,10 +82,31 @@ impl Trends {
         let voters = Some(system.roster.membership.voters.len());
         TrendFacts {
             stuck,
+            unconfirmed: self.observe_followers(replicas, now),
             leading: self.leadership.observe(term, now),
             even_voters: (self.even_voters).observe(voters.filter(|it| it.is_multiple_of(2)), now),
             elections: self.count_elections(system.raft.leader_changes, now),
         }
+    }
+
+    /// Returns the time for which each follower has answered, without telling where its log ends.
+    fn observe_followers(
+        &mut self,
+        replicas: &[ShardStatus],
+        now: Duration,
+    ) -> BTreeMap<(ShardId, NodeId), Duration> {
+        let earlier = std::mem::take(&mut self.unconfirmed);
+        for replica in replicas {
+            for (member, follower) in &replica.followers {
+                if follower.is_reachable && follower.known_lag().is_none() {
+                    let key = (replica.shard, *member);
+                    let since = earlier.get(&key).copied().unwrap_or(now);
+                    self.unconfirmed.insert(key, since);
+                }
+            }
+        }
+        let times = self.unconfirmed.iter();
+        (times.map(|(key, since)| (*key, now.saturating_sub(*since)))).collect()
     }
 
     /// Returns the number of recent elections, given that of all `leaders` so far. The first one may have been elected long ago.

@@ -162,6 +162,9 @@ async fn fill_a_disk(seen: &mut SeenKinds) -> bool {
     (0..3).for_each(|at| cluster.restart(at));
     introduced(&cluster).await;
     let nodes = Nodes::of(&cluster, 0);
+    // A later leader would not know how far the full node is behind.
+    let (is_done, text) = sicli(&cluster, 0, "cluster transfer-leader node-1");
+    assert!(is_done, "{text}");
     let status = Caller::of(&cluster, 2).await.http("GET /v1/status").await;
     let bytes = |field| status.json()["status"]["disk"][field].as_u64().unwrap() as usize;
     let room = bytes("free_bytes") - bytes("reserve_bytes") * 3 / 2;
@@ -182,6 +185,13 @@ async fn fill_a_disk(seen: &mut SeenKinds) -> bool {
         !is_done && text.contains("NOSPACE of member 3 stays"),
         "{text}"
     );
+    let (is_done, text) = sicli(&cluster, 0, "cluster transfer-leader node-2");
+    assert!(is_done, "{text}");
+    eventually("the unknown lag", async || {
+        let (_, text) = sicli(&cluster, 0, "cluster health");
+        text.contains("has stored no entry of its leader")
+    })
+    .await;
     true
 }
 
