@@ -67,6 +67,12 @@ pub(crate) fn copy(from: &Path, to: &Path) -> Result<(), String> {
     copied.map(drop).map_err(|error| named(from, &error))
 }
 
+/// Gives a file the permissions of another one.
+pub(crate) fn copy_permissions(from: &Path, to: &Path) -> Result<(), String> {
+    let known = fs::metadata(from).map_err(|error| named(from, &error))?;
+    fs::set_permissions(to, known.permissions()).map_err(|error| named(to, &error))
+}
+
 /// Copies a file with its modification time.
 pub(crate) fn copy_with_time(from: &Path, to: &Path) -> Result<(), String> {
     copy(from, to)?;

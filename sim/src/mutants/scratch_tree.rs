@@ -130,16 +130,18 @@ impl ScratchTree {
 
     /// Copies a file from the repository, with warnings allowed in the manifest.
     fn restore(&self, file: &Path) -> Result<(), String> {
-        let from = self.root.join(file);
+        let (from, to) = (self.root.join(file), self.copy.join(file));
         let bytes =
             files::bytes(&from).ok_or_else(|| format!("{}: file not found", from.display()))?;
         match file == Path::new(MANIFEST) {
             true => {
                 let text = String::from_utf8_lossy(&bytes).replace(DENIED, ALLOWED);
-                files::write(&self.copy.join(file), text.as_bytes())
+                files::write(&to, text.as_bytes())?;
             }
-            false => files::write(&self.copy.join(file), &bytes),
+            false => files::write(&to, &bytes)?,
         }
+        // Cargo runs the script `.cargo/rustc-wrapper` of the copy.
+        files::copy_permissions(&from, &to)
     }
 }
 
@@ -203,4 +205,29 @@ pub(super) fn commit(root: &Path) -> String {
     let changed = commit::git(root, &words).unwrap_or_default();
     let mark = if changed.is_empty() { "" } else { "+" };
     commit::short_of(root) + mark
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_script_can_be_run_in_the_copy() {
+        let place = tempfile::tempdir().unwrap();
+        let tree = ScratchTree {
+            root: place.path().join("root"),
+            copy: ScratchTree::copy_in(place.path()),
+            target: place.path().join(TARGET_DIR),
+            is_optimised: true,
+            changed: BTreeSet::new(),
+        };
+        let script = Path::new(".cargo/rustc-wrapper");
+        files::write_script(&tree.root.join(script), "#!/bin/sh\n").unwrap();
+        tree.restore(script).unwrap();
+        let status = Command::new("sh")
+            .args(["-c", "test -x \"$0\""])
+            .arg(tree.copy.join(script))
+            .status();
+        assert!(status.unwrap().success());
+    }
 }
