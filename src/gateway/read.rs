@@ -240,11 +240,7 @@ impl Gateway {
                 }
                 Ok(Err(error)) => return Err(error),
                 Err(_) if interval.is_some() => {}
-                Err(_) => {
-                    return Err(RequestError::Unavailable(
-                        "no leader responded in time".into(),
-                    ));
-                }
+                Err(_) => return Err(self.late_read("no leader responded in time".to_owned())),
             }
             if patience.is_some() && self.has_stalled_behind_leader() {
                 return Ok(None);
@@ -267,8 +263,16 @@ impl Gateway {
             return Ok(reader.stale_from(least).for_caller(context.caller.clone()));
         }
         let revision = reader.revision();
-        Err(RequestError::Unavailable(format!(
+        Err(self.late_read(format!(
             "this node is at revision {revision} and did not reach {least} in time"
         )))
+    }
+
+    /// Returns the error of a read whose state has not come in time: for this reason, unless the node's disk is to blame.
+    fn late_read(&self, reason: String) -> RequestError {
+        RequestError::Unavailable(match self.has_stalled_behind_leader() {
+            true => "the disk of this node is full, or does not respond: ask another node".into(),
+            false => reason,
+        })
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use sisyphus::{
     config::Limits,
     env::MemDisk,
-    gateway::Gateway,
+    gateway::{Consistency, Gateway},
     machine::{KeyRange, Op, RangeEnd, Txn},
     node::RequestError,
     rng::Rng,
@@ -133,6 +133,16 @@ async fn a_node_with_a_full_disk_stays_up_and_catches_up_when_there_is_space() {
             .low_on_space
             .contains(&full)
     );
+
+    // The leader does not execute this read.
+    let gateway = &cluster.gateways[&full];
+    let (key, context) = (
+        [("k199".into(), true)],
+        gateway.context(Duration::from_millis(200)),
+    );
+    let read = gateway.read_keys(&key, Consistency::Linearizable, &context);
+    let error = read.await.map(drop).unwrap_err().to_string();
+    assert!(error.contains("the disk of this node is full"), "{error}");
 
     disk.set_capacity(None);
     wait_until("the node catches up", async || {
