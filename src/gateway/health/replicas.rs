@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::{
     FindingKind, HealthFinding,
     facts::{HealthFacts, ShardFacts},
+    rules::FREE_SPACE,
 };
 use crate::{
     node::{FollowerStatus, ShardStatus},
@@ -67,7 +68,7 @@ impl HealthFacts {
     /// Returns the gravest finding about the state of a `replica`.
     fn state_of(&self, own: &ShardStatus, replica: &str) -> Option<HealthFinding> {
         let raft = &own.raft;
-        let waiting = "keep the other nodes running until that is complete";
+        let waiting = "start all other nodes, and keep them running until that is complete";
         // A leader remembers a conflict for its whole term. The follower counts as unreachable only until it is repaired.
         let is_repaired =
             !own.followers.is_empty() && own.followers.values().all(|it| it.is_reachable);
@@ -93,7 +94,11 @@ impl HealthFacts {
         } else if raft.is_stalled {
             let cause =
                 format!("{replica} applies no entries: its disk is full, or does not respond");
-            HealthFinding::new(FindingKind::Stalled, cause, self.check_disk())
+            let remedy = match self.full.contains(&self.node) {
+                true => FREE_SPACE.to_owned(),
+                false => self.check_disk(),
+            };
+            HealthFinding::new(FindingKind::Stalled, cause, remedy)
         } else if raft.commit > raft.applied + LAG_ENTRIES_MAX {
             let cause = format!(
                 "{replica} has {} entries to apply",

@@ -93,8 +93,8 @@ impl HealthFacts {
             false => format!("{name} is a member, but has never started"),
         };
         let mut remedy = "start it, or look for `not connected` in its log".to_owned();
-        // A change of members needs the majority of each shard.
-        if self.shards.iter().all(|it| self.quorum(it).spare >= 0) {
+        // A change of members needs the leader of each shard.
+        if !self.shards.iter().any(|it| self.is_leaderless(it)) {
             remedy += &format!("; if it is gone for good, {}", self.succession(member));
         }
         let finding = HealthFinding::new(FindingKind::MemberSilent, cause, remedy);
@@ -190,18 +190,25 @@ impl HealthFacts {
         (self.shards.iter()).any(|it| it.id == SHARD && self.quorum(it).spare >= 0)
     }
 
+    /// Returns true if a shard has no leader, and no election is about to end that.
+    fn is_leaderless(&self, shard: &ShardFacts) -> bool {
+        let lacks_majority = || self.quorum(shard).spare < 0;
+        match shard.leader {
+            LeaderKnowledge::Present => false,
+            LeaderKnowledge::Missing(time) => time >= self.absence || lacks_majority(),
+            LeaderKnowledge::Unasked => lacks_majority(),
+            LeaderKnowledge::Unanswered => true,
+        }
+    }
+
     fn of_quorum(&self, shard: &ShardFacts, quorum: &ShardQuorum) -> Option<HealthFinding> {
         let subject = subject(shard.id);
-        let (is_lost, time) = match shard.leader {
-            LeaderKnowledge::Present => (false, None),
-            LeaderKnowledge::Missing(time) => {
-                (quorum.spare < 0 || time >= self.absence, Some(time))
+        let mut finding = if self.is_leaderless(shard) {
+            let finding = self.of_lost_leader(shard.id, quorum);
+            match shard.leader {
+                LeaderKnowledge::Missing(time) => finding.lasting(time),
+                _ => finding,
             }
-            LeaderKnowledge::Unasked => (quorum.spare < 0, None),
-            LeaderKnowledge::Unanswered => (true, None),
-        };
-        let mut finding = if is_lost {
-            self.of_lost_leader(shard.id, quorum)
         } else if quorum.spare <= 0 && !quorum.silent.is_empty() {
             let heard = heard_voters(quorum);
             let cause = format!("the next failure of a voter stops {subject}; {heard}");
@@ -215,7 +222,6 @@ impl HealthFacts {
             return None;
         };
         finding.shard = Some(shard.id.0);
-        finding.for_seconds = time.filter(|_| is_lost).map(|time| time.as_secs());
         Some(finding)
     }
 
@@ -230,10 +236,12 @@ impl HealthFacts {
             false => format!("{own} reaches no leader of {subject}, and takes no writes; {heard}"),
         };
         let recovery = "see docs/recovery.md#permanent-loss-of-the-majority";
+        let logs = "look in the voters' logs for `not connected`, a damaged replica or a slow disk";
         let remedy = match shard {
+            _ if quorum.silent.is_empty() => logs.to_owned(),
+            // A majority with a full disk, or with lost entries, needs the other voters.
             _ if quorum.spare >= 0 => {
-                "look in the voters' logs for `not connected`, a damaged replica or a slow disk"
-                    .to_owned()
+                format!("start {silent}, and {logs}; only if no leader follows, {recovery}")
             }
             _ if is_apart => {
                 cause += &format!(": {own} is cut off, or the others are down");
@@ -269,10 +277,16 @@ impl HealthFacts {
         } else {
             return None;
         };
-        let remedy = format!(
-            "check the disks of {own} and the leader, and whether their links pass large packets: see \
-             docs/runbooks.md#sisyphuswritesfailing"
-        );
+        // A shard that disagrees with the system group raises this alarm.
+        let remedy = match self.shards.len() > 1 && self.corrupt.contains(&NodeId(0)) {
+            true => "if the log of a node advises it, run `sicli shard reconcile`: see \
+                     docs/recovery.md#shards-that-disagree-with-shard-0"
+                .to_owned(),
+            false => format!(
+                "check the disks of {own} and the leader, and whether their links pass large packets: see \
+                 docs/runbooks.md#sisyphuswritesfailing"
+            ),
+        };
         let mut finding = HealthFinding::new(FindingKind::WritesFailing, cause, remedy);
         finding.shard = Some(shard.id.0);
         Some(finding.on(self.node).lasting(time))

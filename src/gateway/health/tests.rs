@@ -95,6 +95,28 @@ fn a_remedy_names_only_commands_that_can_succeed() {
 }
 
 #[test]
+fn a_majority_without_a_leader_is_told_to_start_the_others() {
+    let mut facts = five_nodes(&[2]);
+    facts.shards[0].leader = LeaderKnowledge::Missing(MINUTE);
+    let findings = facts.judge().findings;
+    assert!(findings[0].remedy.starts_with("start node-2, "));
+    assert!(!findings.iter().any(|it| it.remedy.contains("replace")));
+}
+
+#[test]
+fn failing_writes_beside_the_alarm_of_a_shard_name_its_remedy() {
+    let mut facts = five_nodes(&[]);
+    facts.shards[1].failing = MINUTE;
+    let is_advised = |facts: &HealthFacts| {
+        let findings = facts.judge().findings;
+        (findings.iter()).any(|it| it.remedy.contains("`sicli shard reconcile`"))
+    };
+    assert!(!is_advised(&facts));
+    facts.corrupt.insert(NodeId(0));
+    assert!(is_advised(&facts));
+}
+
+#[test]
 fn a_leader_that_answers_outweighs_silent_voters() {
     let mut facts = five_nodes(&[3, 4]);
     facts.shards[1].leader = LeaderKnowledge::Present;
