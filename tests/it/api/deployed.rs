@@ -2,12 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use sisyphus::config::{BackupSchedule, Config};
+use sisyphus::{
+    config::{BackupSchedule, Config},
+    env::task::timeout,
+};
 use toml::Value;
 
 use crate::api::{
     client::send,
-    node::{TempDir, three_nodes_with},
+    node::{TIMEOUT, TempDir, three_nodes_with},
 };
 
 const COMPOSE: &str = include_str!("../../../deploy/sisyphus.toml");
@@ -108,11 +111,18 @@ async fn exported() -> BTreeSet<String> {
         send(to, "PUT /v1/kv/k", &[], b"v").await;
         send(to, "POST /v3/kv/range", &[], br#"{"key":"aw=="}"#).await;
     }
-    for server in &servers {
-        let text = send(server.addresses().client, "GET /metrics", &[], b"").await;
-        let samples = text.text().lines().filter(|line| !line.starts_with('#'));
-        names.extend(samples.filter_map(|line| Some(line.split([' ', '{']).next()?.to_owned())));
-    }
+    // A leader knows the lag of its followers only after their answers, and its next tick.
+    let scrape = async {
+        while !names.contains("sisyphus_member_lag_entries") {
+            for server in &servers {
+                let text = send(server.addresses().client, "GET /metrics", &[], b"").await;
+                let samples = text.text().lines().filter(|line| !line.starts_with('#'));
+                let name = |line: &str| Some(line.split([' ', '{']).next()?.to_owned());
+                names.extend(samples.filter_map(name));
+            }
+        }
+    };
+    timeout(TIMEOUT, scrape).await.expect("a lag is exported");
     names
 }
 

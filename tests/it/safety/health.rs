@@ -156,6 +156,8 @@ async fn remove_a_node(seen: &mut SeenKinds) {
 /// Returns false if this was skipped.
 async fn fill_a_disk(seen: &mut SeenKinds) -> bool {
     let mut cluster = Cluster::reserve("health-disk", 3);
+    // An election under the load would make the lag unknown.
+    cluster.launch.arguments = vec!["--limit=election_ticks=40".to_owned()];
     let Some(_disk) = SmallDisk::mount(&cluster.data_dir(2)) else {
         return false;
     };

@@ -129,7 +129,7 @@ impl Nodes {
             let output = sicli.args(command.split(' ')).output().unwrap();
             let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
             assert_eq!(output.status.code(), code, "{command}: {text}");
-            assert_causes(report, &text);
+            assert_eq!(missing_cause(report, &text), None, "{command}: {text}");
         }
     }
 
@@ -143,8 +143,12 @@ impl Nodes {
             _ => "Failure",
         };
         page.wait_for(word).await;
-        let problems = page.evaluate("document.getElementById('problems').innerText");
-        assert_causes(report, problems.await.as_str().unwrap());
+        // The page makes its own reports, one after the other.
+        eventually("the console shows all causes", async || {
+            let problems = page.evaluate("document.getElementById('problems').innerText");
+            missing_cause(report, problems.await.as_str().unwrap()).is_none()
+        })
+        .await;
     }
 }
 
@@ -184,11 +188,10 @@ fn assert_alerts(kinds: &BTreeSet<String>, metrics: &[Option<String>]) {
     assert!(!kinds.is_empty() || firing.is_empty(), "{firing:?}");
 }
 
-/// Asserts that a text has the cause of each finding. Its numbers may have changed meanwhile.
-fn assert_causes(report: &Value, text: &str) {
+/// Returns the cause of a finding that a text lacks. Its numbers may have changed meanwhile.
+fn missing_cause<'a>(report: &'a Value, text: &str) -> Option<&'a str> {
     let words = |text: &str| text.replace(|letter: char| letter.is_ascii_digit(), "");
-    for finding in report["findings"].as_array().unwrap() {
-        let cause = finding["cause"].as_str().unwrap();
-        assert!(words(text).contains(&words(cause)), "{cause}: {text}");
-    }
+    let findings = report["findings"].as_array().unwrap().iter();
+    let mut causes = findings.map(|finding| finding["cause"].as_str().unwrap());
+    causes.find(|cause| !words(text).contains(&words(cause)))
 }
