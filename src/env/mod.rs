@@ -39,6 +39,7 @@ mod os_bad_sectors;
 mod os_descriptor;
 mod os_disk;
 mod os_file;
+mod os_lock;
 mod os_resources;
 mod overlay;
 mod pace;

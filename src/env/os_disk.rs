@@ -17,12 +17,13 @@ use std::{
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
-use rustix::{fs::FlockOperation, io::Errno};
+use rustix::io::Errno;
 
 use super::{
     Disk, DiskError, DiskResult, DiskSpace, File,
     disk::{check_dir, check_path},
     os_file::{OsFile, blocking},
+    os_lock::FileLock,
     platform, read_past_bad_sectors,
 };
 
@@ -47,10 +48,9 @@ const COPY_PIECE_BYTES: usize = 1 << 20;
 #[derive(Debug)]
 pub struct OsDisk {
     root: PathBuf,
-    /// Kept open for its lock.
-    _lock: fs::File,
-    /// The linked directories in use, kept open for their locks. A copy of the root has the same links.
-    linked: Mutex<BTreeMap<PathBuf, fs::File>>,
+    _lock: FileLock,
+    /// The linked directories in use, with their locks if their file systems have any. A copy of the root has the same links.
+    linked: Mutex<BTreeMap<PathBuf, Option<FileLock>>>,
 }
 
 impl OsDisk {
@@ -76,8 +76,8 @@ impl OsDisk {
             .create(true)
             .open(root.join(LOCK))
             .map_err(|error| named(&error))?;
-        match rustix::fs::flock(&lock, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => Ok(OsDisk {
+        match FileLock::exclusive(lock) {
+            Ok(lock) => Ok(OsDisk {
                 root: root.to_owned(),
                 _lock: lock,
                 linked: Mutex::default(),
@@ -229,14 +229,13 @@ fn space(dir: &Path) -> io::Result<Option<DiskSpace>> {
 }
 
 /// Opens the target of a link, and locks it if its file system can lock directories. Errors: another process has the lock.
-fn lock_linked(link: &Path) -> io::Result<fs::File> {
-    let dir = fs::File::open(link)?;
-    match rustix::fs::flock(&dir, FlockOperation::NonBlockingLockExclusive) {
+fn lock_linked(link: &Path) -> io::Result<Option<FileLock>> {
+    match FileLock::exclusive(fs::File::open(link)?) {
         Err(Errno::WOULDBLOCK) => Err(io::Error::new(
             ErrorKind::ResourceBusy,
             "another process uses the target of this link: stop it, or give this directory a copy of the target",
         )),
-        _ => Ok(dir),
+        locked => Ok(locked.ok()),
     }
 }
 

@@ -14,15 +14,13 @@ use std::{
 };
 
 use async_trait::async_trait;
-use rustix::{
-    fs::{FlockOperation, flock},
-    io::Errno,
-};
+use rustix::io::Errno;
 
 use super::{
     Disk, DiskError, DiskResult, File,
     disk::{check_dir, check_path},
     open_file,
+    os_lock::FileLock,
 };
 
 /// The file by which an [`OsDisk`](super::OsDisk) locks its root.
@@ -32,8 +30,7 @@ const LOCK: &str = "LOCK";
 #[derive(Debug)]
 pub struct ReadOnlyDisk {
     root: PathBuf,
-    /// Kept open for its lock.
-    _lock: Option<fs::File>,
+    _lock: Option<FileLock>,
 }
 
 impl ReadOnlyDisk {
@@ -98,10 +95,9 @@ pub fn resolve_path(path: &Path) -> DiskResult<PathBuf> {
     Ok(resolved)
 }
 
-fn lock_shared(path: &Path) -> io::Result<fs::File> {
-    let lock = fs::File::open(path)?;
-    match flock(&lock, FlockOperation::NonBlockingLockShared) {
-        Ok(()) => Ok(lock),
+fn lock_shared(path: &Path) -> io::Result<FileLock> {
+    match FileLock::shared(fs::File::open(path)?) {
+        Ok(lock) => Ok(lock),
         Err(Errno::WOULDBLOCK) => Err(ErrorKind::ResourceBusy.into()),
         Err(error) => Err(error.into()),
     }
