@@ -11,6 +11,7 @@ use std::{
     fs,
     io::{self, ErrorKind},
     os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt},
+    panic::RefUnwindSafe,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -52,6 +53,9 @@ pub struct OsDisk {
     /// The linked directories in use, with their locks if their file systems have any. A copy of the root has the same links.
     linked: Mutex<BTreeMap<PathBuf, Option<FileLock>>>,
 }
+
+// As in earlier releases. No panic can leave the map of links half changed.
+impl RefUnwindSafe for OsDisk {}
 
 impl OsDisk {
     /// Creates the directory `root` if needed and locks it. Errors: `ResourceBusy` if another process holds
