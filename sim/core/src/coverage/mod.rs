@@ -20,7 +20,7 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 125] = [
+pub const PROBES: [&str; 126] = [
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
@@ -146,10 +146,12 @@ pub const PROBES: [&str; 125] = [
     "a removal was refused just after the death of a voter",
     "the replicas of a dead node were rebuilt",
     "the events of a shard on another node had left its memory",
+    "a range ended before its limit",
 ];
 
 /// Rare events that may need more than 2,000 runs.
-const SCARCE: [&str; 14] = [
+const SCARCE: [&str; 15] = [
+    "a range ended before its limit",
     "the survivors of a split were saved",
     "the end of a lease cancelled its held grant",
     "a decision was too large for the log",
