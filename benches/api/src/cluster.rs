@@ -15,7 +15,9 @@ pub const NODES: usize = 3;
 /// A server.
 #[derive(Clone, Debug)]
 pub enum Program {
+    /// The path of `sisyphus`.
     Sisyphus(PathBuf),
+    /// The path of `etcd`.
     Etcd(PathBuf),
 }
 

@@ -8,18 +8,12 @@
 )]
 
 mod chart;
-mod cluster;
-mod counts;
 mod floor;
 mod kubernetes;
 mod leases;
 mod lists;
-mod load;
-mod probes;
 mod redis;
-mod store;
 mod table;
-mod usage;
 mod watches;
 mod workloads;
 mod writes;
@@ -27,9 +21,8 @@ mod writes;
 use std::{path::PathBuf, time::Duration};
 
 use clap::{Parser, builder::RangedU64ValueParser};
-use tokio::{
-    select,
-    signal::unix::{Signal, SignalKind, signal},
+use sisyphus_bench_api::{
+    Figure, Result, cluster, counts, figure, load, probes, signals::Signals, store, usage,
 };
 
 use self::{
@@ -41,9 +34,6 @@ use self::{
     usage::peak_memory_mib,
     workloads::{Baseline, INCREMENTS, WORKLOADS, Workload},
 };
-
-/// Any error ends a workload.
-type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// Measures real workloads beside etcd.
 #[derive(Clone, Debug, Parser)]
@@ -93,30 +83,12 @@ struct Size {
     counted: &'static [CountedEvent],
 }
 
-/// One figure of a workload. Less is better for those whose unit is not a rate.
-#[derive(Clone)]
-struct Figure {
-    name: &'static str,
-    unit: &'static str,
-    value: f64,
-}
-
-fn figure(name: &'static str, unit: &'static str, value: f64) -> Figure {
-    Figure { name, unit, value }
-}
-
-impl Figure {
-    fn is_rate(&self) -> bool {
-        self.unit.ends_with("/s")
-    }
-}
-
 /// A run of this program.
 struct BenchmarkRun {
     options: Options,
     sisyphus: Program,
     etcd: Option<Program>,
-    signals: [Signal; 2],
+    signals: Signals,
     /// The number of loads that have failed.
     failures: usize,
 }
@@ -145,10 +117,7 @@ async fn compare(options: Options) -> Result<()> {
             .clone()
             .filter(|_| !options.counts)
             .map(Program::Etcd),
-        signals: [
-            signal(SignalKind::interrupt())?,
-            signal(SignalKind::terminate())?,
-        ],
+        signals: Signals::catch()?,
         failures: 0,
         options: options.clone(),
     };
@@ -224,7 +193,7 @@ impl BenchmarkRun {
     /// Returns the figures of one load; none if it fails.
     async fn figures(&mut self, program: Program, workload: Workload, size: Size) -> Vec<Figure> {
         let running = run(&program, &self.options, workload, size);
-        match unless_signalled(running, &mut self.signals).await {
+        match self.signals.interrupt(running).await {
             None => std::process::exit(130),
             Some(Ok(figures)) => figures,
             Some(Err(error)) => {
@@ -233,19 +202,6 @@ impl BenchmarkRun {
                 Vec::new()
             }
         }
-    }
-}
-
-/// Returns `None` at a signal, after it has dropped the work with its cluster.
-async fn unless_signalled<T>(
-    work: impl Future<Output = T>,
-    [first, second]: &mut [Signal; 2],
-) -> Option<T> {
-    select! {
-        biased;
-        _ = first.recv() => None,
-        _ = second.recv() => None,
-        result = work => Some(result),
     }
 }
 
