@@ -1,4 +1,4 @@
-//! Clusters of three processes on this machine.
+//! Clusters of processes on this machine.
 
 use std::{
     fs::{self, File},
@@ -9,7 +9,7 @@ use std::{
 
 use crate::Result;
 
-/// The number of nodes.
+/// The usual number of nodes.
 pub const NODES: usize = 3;
 
 /// A server.
@@ -19,6 +19,17 @@ pub enum Program {
     Sisyphus(PathBuf),
     /// The path of `etcd`.
     Etcd(PathBuf),
+}
+
+/// The settings of a cluster.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The number of nodes.
+    pub nodes: usize,
+    /// The threads of each node; `None` for the program's default.
+    pub threads: Option<usize>,
+    /// Further arguments of each node.
+    pub flags: Vec<String>,
 }
 
 /// Running processes. They end, and their data is removed, when this is dropped.
@@ -71,8 +82,8 @@ impl Program {
 
 impl Cluster {
     /// Starts the nodes on free ports, with their data below `parent`.
-    pub fn start(program: &Program, threads: Option<usize>, parent: &Path) -> Result<Cluster> {
-        let listeners = (0..=2 * NODES).map(|_| TcpListener::bind("127.0.0.1:0"));
+    pub fn start(program: &Program, settings: &Settings, parent: &Path) -> Result<Cluster> {
+        let listeners = (0..=2 * settings.nodes).map(|_| TcpListener::bind("127.0.0.1:0"));
         let listeners: Vec<_> = listeners.collect::<std::io::Result<_>>()?;
         let addresses = listeners
             .into_iter()
@@ -80,21 +91,22 @@ impl Cluster {
         let mut peers: Vec<String> = addresses.collect::<Result<_>>()?;
         let mut cluster = Cluster {
             redis_address: peers.remove(0),
-            endpoints: peers.split_off(NODES),
+            endpoints: peers.split_off(settings.nodes),
             processes: Vec::new(),
             dir: parent.join(format!("workloads.{}", std::process::id())),
         };
         fs::create_dir_all(&cluster.dir)?;
-        for node in 0..NODES {
+        for node in 0..settings.nodes {
             let log = File::create(cluster.dir.join(format!("{node}.log")))?;
             let mut command = program.command(node, &peers, &cluster.endpoints);
             command
+                .args(&settings.flags)
                 .arg("--data-dir")
                 .arg(cluster.dir.join(node.to_string()));
             if node == 0 && matches!(program, Program::Sisyphus(_)) {
                 command.args(["--listen-resp", &cluster.redis_address]);
             }
-            if let Some(threads) = threads {
+            if let Some(threads) = settings.threads {
                 command.envs(
                     ["SISYPHUS_THREADS", "GOMAXPROCS"].map(|name| (name, threads.to_string())),
                 );
@@ -103,6 +115,11 @@ impl Cluster {
             cluster.processes.push(command.spawn()?);
         }
         Ok(cluster)
+    }
+
+    /// Returns the output of a node so far. Nodes are counted from 0.
+    pub fn log(&self, node: usize) -> String {
+        fs::read_to_string(self.dir.join(format!("{node}.log"))).unwrap_or_default()
     }
 
     /// The ids of the processes.

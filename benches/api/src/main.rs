@@ -26,7 +26,7 @@ use sisyphus_bench_api::{
 };
 
 use self::{
-    cluster::{Cluster, Program},
+    cluster::{Cluster, NODES, Program, Settings},
     counts::CountedEvent,
     probes::Probes,
     store::Store,
@@ -212,7 +212,12 @@ async fn run(
     workload: Workload,
     size: Size,
 ) -> Result<Vec<Figure>> {
-    let cluster = Cluster::start(program, workload.threads, &options.dir)?;
+    let settings = Settings {
+        nodes: NODES,
+        threads: workload.threads,
+        flags: Vec::new(),
+    };
+    let cluster = Cluster::start(program, &settings, &options.dir)?;
     let store = Store::connect(&cluster).await?;
     let term = store.term().await?;
     let is_probed = options.probes && matches!(program, Program::Sisyphus(_));

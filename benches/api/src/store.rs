@@ -152,16 +152,27 @@ impl Store {
         bytes: usize,
         key: impl Fn(usize) -> String,
     ) -> Result<()> {
+        let put = |number| PutRequest {
+            key: key(number).into(),
+            value: value(number, bytes),
+            ..PutRequest::default()
+        };
+        self.put_in_batches(count, BULK_PUTS, put).await
+    }
+
+    /// Makes the puts that `put` returns for the numbers below `count`, in transactions of `batch` puts.
+    pub async fn put_in_batches(
+        &self,
+        count: usize,
+        batch: usize,
+        put: impl Fn(usize) -> PutRequest,
+    ) -> Result<()> {
         let put = |number| RequestOp {
-            request: Some(Request::RequestPut(PutRequest {
-                key: key(number).into(),
-                value: value(number, bytes),
-                ..PutRequest::default()
-            })),
+            request: Some(Request::RequestPut(put(number))),
         };
         let client = async |client: usize| {
-            for first in (client * BULK_PUTS..count).step_by(BULK_CLIENTS * BULK_PUTS) {
-                let success = (first..count).take(BULK_PUTS).map(put).collect();
+            for first in (client * batch..count).step_by(BULK_CLIENTS * batch) {
+                let success = (first..count).take(batch).map(put).collect();
                 self.kv(client)
                     .txn(TxnRequest {
                         success,
