@@ -39,3 +39,12 @@ impl Figure {
         self.unit.ends_with("/s")
     }
 }
+
+/// Formats a value for a table; a dash if it is missing.
+pub fn text(value: Option<f64>) -> String {
+    match value.filter(|it| it.is_finite()) {
+        Some(value) if value >= 100.0 => format!("{value:.0}"),
+        Some(value) => format!("{value:.2}"),
+        None => "-".to_owned(),
+    }
+}

@@ -1,5 +1,7 @@
 //! The table of results.
 
+use sisyphus_bench_api::text;
+
 use crate::{Figure, workloads::Baseline};
 
 /// The figures of one round: SisyphusDB's, and the baseline's. Those of a run that has failed or was left out are empty.
@@ -88,14 +90,6 @@ fn medians(rounds: &[RoundFigures], metric: &Figure) -> [Option<f64>; 2] {
         values.sort_by(f64::total_cmp);
         values.get(values.len() / 2).copied()
     })
-}
-
-fn text(value: Option<f64>) -> String {
-    match value.filter(|it| it.is_finite()) {
-        Some(value) if value >= 100.0 => format!("{value:.0}"),
-        Some(value) => format!("{value:.2}"),
-        None => "-".to_owned(),
-    }
 }
 
 fn row(workload: &str, metric: &str, sizes: impl Iterator<Item = [String; 4]>) -> String {
