@@ -36,7 +36,7 @@ use crate::{
     client::{Client, Connections},
     env::{
         Clock, machine_rng,
-        task::{select, timeout},
+        task::{select, sleep, timeout},
     },
 };
 
@@ -47,6 +47,9 @@ const NODES: usize = 3;
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Number of distinct keys: few, so that clients meet.
+/// The time between two questions whether the cluster is split.
+const SPLIT_POLL: Duration = Duration::from_millis(50);
+
 const KEYS: u64 = 50;
 
 /// The time in which a node must say whether it leads.
@@ -149,7 +152,7 @@ pub(super) async fn run(
     select! {
         biased;
         () = stop_requested() => return Err(CommandError::unknown("stopped before the cluster was ready")),
-        ready = wait_until_ready(&connections) => ready?,
+        ready = wait_until_ready(&connections, args.shards) => ready?,
     }
     let loaded = match args.resp {
         true => Connections::new(&cluster.resp).map_err(CommandError::usage)?,
@@ -248,13 +251,23 @@ fn load(args: &ChaosArgs) -> WorkloadArgs {
     }
 }
 
-async fn wait_until_ready(connections: &Connections) -> Result<(), CommandError> {
+/// Waits until the cluster serves with its shards. Faults could keep a split from ending, and the verdict would be that of one shard.
+async fn wait_until_ready(connections: &Connections, shards: u32) -> Result<(), CommandError> {
     let mut client = Client::new(
         connections.clone(),
         START_TIMEOUT,
         Clock::system(),
         machine_rng(),
     );
+    let split = async {
+        while shards > 1 && client.shards().await?.shards < shards {
+            sleep(SPLIT_POLL).await;
+        }
+        Ok::<_, CommandError>(())
+    };
+    let late =
+        |_| CommandError::unknown("the cluster was not split in time: see the logs of its nodes");
+    timeout(START_TIMEOUT, split).await.map_err(late)??;
     client.put("chaos".into(), "started".into()).await?;
     Ok(())
 }

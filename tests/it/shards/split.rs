@@ -189,6 +189,7 @@ fn transactions_on_lists_across_shards_are_linearizable_while_nodes_fail() {
     let answer = text.lines().rfind(|line| line.contains("verdict"));
     let answer: Value = serde_json::from_str(answer.unwrap()).unwrap();
     assert_eq!(answer["verdict"], "linearizable", "{text}");
-    let log = std::fs::read_to_string(place.dir().join("chaos/node-1.log")).unwrap();
-    assert!(log.contains("s4: "), "{log}");
+    let log = |node| std::fs::read_to_string(place.dir().join(format!("chaos/node-{node}.log")));
+    let logs = [1, 2, 3].map(|node| log(node).unwrap()).concat();
+    assert!(logs.contains("s4: "), "{logs}");
 }
