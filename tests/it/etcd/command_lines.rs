@@ -4,9 +4,11 @@
 
 use std::{
     io::Write,
-    process::{Command, Output, Stdio},
-    time::Duration,
+    process::{Child, Command, Output, Stdio},
+    time::{Duration, Instant},
 };
+
+use rustix::io::ioctl_fionread;
 
 use crate::{
     etcd::process::Etcd,
@@ -14,7 +16,7 @@ use crate::{
 };
 
 /// The command lines in their order. What follows `<` is the standard input, with `;` for the end of a line. `~` before a
-/// command stops it after a second, and `DIR` is a directory.
+/// command stops it a second after its first output, and `DIR` is a directory.
 const COMMANDS: &str = r#"
 put a 1
 put a 2 --prev-kv
@@ -183,6 +185,9 @@ fn intended(command: &str) -> Option<&'static str> {
     }
 }
 
+/// The time after which a program that is to be stopped counts as one that prints nothing.
+const SILENCE_MAX: Duration = Duration::from_secs(8);
+
 /// Runs `etcdctl` with an endpoint. Returns its output and exit code.
 fn run(address: &str, command: &str) -> std::io::Result<String> {
     let (arguments, input) = command.split_once(" <").unwrap_or((command, ""));
@@ -203,6 +208,7 @@ fn run(address: &str, command: &str) -> std::io::Result<String> {
     let _ = stdin.write_all(input.trim_start().replace(';', "\n").as_bytes());
     drop(stdin);
     if is_stopped {
+        await_output(&process);
         std::thread::sleep(Duration::from_secs(1));
         signal(process.id(), "-TERM");
     }
@@ -220,6 +226,18 @@ fn run(address: &str, command: &str) -> std::io::Result<String> {
         lines.join("\n"),
         status.code()
     ))
+}
+
+/// Waits until a program has printed something. On a busy machine its start and its login take seconds.
+fn await_output(process: &Child) {
+    let stdout = process.stdout.as_ref().expect("it is piped");
+    let stderr = process.stderr.as_ref().expect("it is piped");
+    let began = Instant::now();
+    while ioctl_fionread(stdout).unwrap() + ioctl_fionread(stderr).unwrap() == 0
+        && began.elapsed() < SILENCE_MAX
+    {
+        std::thread::sleep(Duration::from_millis(10));
+    }
 }
 
 /// Removes what identifies the server or the moment from a line.
