@@ -149,9 +149,7 @@ impl Node {
         let running = (self.inner.tasks.lock().as_mut()).and_then(|it| it.replicas.remove(&shard));
         if let (Some(handle), Some(running)) = (handle, running) {
             running.stop(&handle.reader).await;
-            node.findings.disputed.set(shard, false);
-            node.findings.unmatched.set(shard, false);
-            node.findings.verifying.set(shard, false);
+            node.findings.forget(shard);
             tracing::info!("{shard}: stopped the replica; removing its data");
         }
         self.inner.half_removed.lock().insert(shard);

@@ -64,7 +64,7 @@ impl Node {
             let is_current = self.replica(shard).is_some_and(|replica| {
                 let raft = replica.board.read();
                 let is_whole = !raft.recovering && !raft.lacks_state;
-                is_whole && !findings.unmatched.has(shard) && replica.reader.revision() >= reported
+                is_whole && !findings.doubts(shard) && replica.reader.revision() >= reported
             });
             let state = match is_current {
                 _ if findings.disputed.has(shard) => return Some(describe_dispute(shard)),

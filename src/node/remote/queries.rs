@@ -116,8 +116,7 @@ async fn answer(
             return is_lost.map(ShardAnswer::IsLost);
         }
         ShardQuery::Read { is_stale: true, .. } => drop(node),
-        _ if node.inner.findings.disputed.has(shard) => return None,
-        _ if node.inner.findings.unmatched.has(shard) => return None,
+        _ if node.inner.findings.doubts(shard) => return None,
         _ => drop(node),
     }
     let answered = resources.answer((shard, &replica.reader), query, patience);

@@ -41,6 +41,18 @@ pub(crate) struct Findings {
 }
 
 impl Findings {
+    /// Returns true if a linearizable read cannot rely on this node's replica of a shard.
+    pub fn doubts(&self, shard: ShardId) -> bool {
+        self.disputed.has(shard) || self.unmatched.has(shard)
+    }
+
+    /// Forgets all about a replica that has stopped.
+    pub fn forget(&self, shard: ShardId) {
+        for flags in [&self.verifying, &self.disputed, &self.unmatched] {
+            flags.set(shard, false);
+        }
+    }
+
     /// Returns the reason why a linearizable read cannot rely on this node's replicas of the system group, which `system` reads,
     /// and of the data shards that are `needed`.
     pub fn read_refusal(&self, system: &Reader, needed: impl Fn() -> ShardSet) -> Option<String> {
