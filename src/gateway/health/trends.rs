@@ -26,8 +26,8 @@ pub(crate) struct Trends {
     even_voters: LastingState<usize>,
     /// The last applied entry of each shard that this node leads, while later ones wait.
     applied: BTreeMap<ShardId, LastingState<Index>>,
-    /// The first observation of each follower that answers this node, and has confirmed none of its entries.
-    unconfirmed: BTreeMap<(ShardId, NodeId), Duration>,
+    /// The followers that answer this node, and have confirmed none of its entries.
+    unconfirmed: BTreeMap<(ShardId, NodeId), LastingState<()>>,
     /// The number of leaders of the system group that were observed.
     leaders: u64,
     /// The times of its latest elections.
@@ -95,18 +95,22 @@ impl Trends {
         replicas: &[ShardStatus],
         now: Duration,
     ) -> BTreeMap<(ShardId, NodeId), Duration> {
-        let earlier = std::mem::take(&mut self.unconfirmed);
+        let mut earlier = std::mem::take(&mut self.unconfirmed);
+        let mut times = BTreeMap::new();
         for replica in replicas {
             for (member, follower) in &replica.followers {
-                if follower.is_reachable && follower.known_lag().is_none() {
-                    let key = (replica.shard, *member);
-                    let since = earlier.get(&key).copied().unwrap_or(now);
-                    self.unconfirmed.insert(key, since);
-                }
+                let key = (replica.shard, *member);
+                let holds = follower.is_reachable && follower.known_lag().is_none();
+                let mut state = earlier.remove(&key).unwrap_or_default();
+                times.extend(
+                    state
+                        .observe(holds.then_some(()), now)
+                        .map(|time| (key, time)),
+                );
+                self.unconfirmed.insert(key, state);
             }
         }
-        let times = self.unconfirmed.iter();
-        (times.map(|(key, since)| (*key, now.saturating_sub(*since)))).collect()
+        times
     }
 
     /// Returns the number of recent elections, given that of all `leaders` so far. The first one may have been elected long ago.
