@@ -12,7 +12,7 @@ use crate::{
 const OUTAGE: f64 = 0.15;
 
 /// The share of the other runs with shards and spare nodes in which one stays dead.
-const DEAD_NODE: f64 = 0.3;
+const DEAD_NODE: f64 = 0.5;
 
 /// The share of runs with idle hours.
 const IDLE: f64 = 0.08;
@@ -43,7 +43,7 @@ const LASTING_CLONE: f64 = 0.04;
 const DIVIDED_FOUNDERS: f64 = 0.03;
 
 /// The share of StatefulSets that lose most of their volumes in the end.
-const LOST_VOLUMES: f64 = 0.15;
+const LOST_VOLUMES: f64 = 0.7;
 
 /// Gives an outage, idle hours and a finale to their shares of the plans.
 pub(super) fn choose(plan: &mut Plan, rng: &mut Rng) {
