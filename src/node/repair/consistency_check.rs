@@ -228,7 +228,8 @@ impl ConsistencyCheck {
         if now_us >= self.repeat_us || self.reported != Some(report) {
             self.repeat(group);
         }
-        if self.alarm_us.is_some_and(|us| now_us >= us) {
+        // A conflict with the leader's log has its own repair and alarm. If no majority decides it, the leader has a dispute too.
+        if self.alarm_us.is_some_and(|us| now_us >= us) && !group.contradicts_leader() {
             self.alarm_us = Some(now_us + INTERVAL_MS * 1_000);
             group.findings.disagreement.notify_one();
             let values = self.digests.describe().or(self.hashes.describe());
