@@ -36,6 +36,8 @@ impl Limits {
         Limits {
             cache_bytes,
             memtable_bytes: scaled(self.memtable_bytes, usual.memtable_bytes, 0),
+            // A start reads whole segments, and their entries keep them in memory.
+            segment_bytes: scaled(self.segment_bytes, usual.segment_bytes, 0),
             log_bytes_kept: scaled(
                 self.log_bytes_kept as usize,
                 usual.log_bytes_kept as usize,
@@ -69,6 +71,7 @@ mod tests {
             (small.log_bytes_kept, small.message_bytes_max),
             (16 << 20, 64 << 20)
         );
+        assert_eq!(small.segment_bytes, 16 << 20);
         let large = usual.for_memory(6 << 30);
         assert_eq!(
             (large.memtable_bytes, large.cache_bytes),
