@@ -34,6 +34,10 @@ pub const WALL_MS: &str = "sisyphus-wall-ms";
 /// Key of the reason why a request failed, for people. The message is always one that etcd defines.
 const REASON: &str = "sisyphus-reason";
 
+/// The message with which etcd refuses a request because of its load.
+#[doc(hidden)]
+pub const TOO_MANY_REQUESTS: &str = "etcdserver: too many requests";
+
 /// Key of a failed request's outcome.
 const OUTCOME: &str = "sisyphus-outcome";
 

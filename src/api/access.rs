@@ -7,7 +7,7 @@
 
 use super::auth::{Authenticator, Credentials};
 use crate::{
-    gateway::{Gateway, RequestContext},
+    gateway::{Gateway, RequestContext, admission::WorkClass},
     machine::{AuthStore, Caller},
     node::RequestError,
 };
@@ -44,6 +44,7 @@ const TABLE: &[(&str, Need)] = &[
     ("/v1/prefixes", Need::Root),
     ("/v1/members/{id}/config", Need::Root),
     ("/v1/members/{id}/traffic", Need::Root),
+    ("/v1/members/{id}/clients", Need::Root),
     // The row of the gRPC method applies.
     ("/v3/{*method}", Need::Nothing),
     ("Watch/Watch", Need::Messages),
@@ -121,6 +122,24 @@ const TABLE: &[(&str, Need)] = &[
     ("/ui", Need::Nothing),
     ("/ui/", Need::Nothing),
 ];
+
+/// The methods beside those of administrators and probes that keep a client's state alive, or free space.
+const URGENT: [&str; 4] = [
+    "Lease/LeaseKeepAlive",
+    "Lease/LeaseRevoke",
+    "KV/DeleteRange",
+    "Lock/Unlock",
+];
+
+/// Returns the class of a call or a request with this path.
+pub fn class_of(path: &str) -> WorkClass {
+    let method = path.rsplit_once('.').map_or(path, |(_, method)| method);
+    match Need::of(method) {
+        Ok(Need::Root | Need::Nothing) => WorkClass::Urgent,
+        _ if URGENT.contains(&method) => WorkClass::Urgent,
+        _ => WorkClass::Usual,
+    }
+}
 
 impl Need {
     /// Returns the row of a method or route. Errors: it has none.

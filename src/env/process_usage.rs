@@ -54,6 +54,8 @@ mod tests {
         let after = ProcessUsage::measure().unwrap();
         assert!(after.open_files >= before.open_files + 10, "{after:?}");
         assert!(after.resident_bytes > before.resident_bytes + (32 << 20));
+        let resident_bytes = platform::resident_bytes().unwrap();
+        assert!(resident_bytes > before.resident_bytes + (32 << 20));
         assert!(after.resident_bytes < after.memory_limit_bytes);
         assert!(after.open_files < after.open_files_max);
         let now_seconds = crate::Clock::system().wall_ms() as f64 / 1e3;

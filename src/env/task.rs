@@ -6,6 +6,8 @@ use std::{
     task::{Context, Poll},
 };
 
+#[doc(hidden)]
+pub use tokio::task_local;
 pub use tokio::{
     select,
     sync::{

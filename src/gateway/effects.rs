@@ -6,7 +6,10 @@ use std::pin::pin;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 
-use super::{Consistency, Gateway, RequestContext, SHARD, prefixes::KeyAccess, validate};
+use super::{
+    Consistency, Gateway, RequestContext, SHARD, admission::AdmittedRequest, prefixes::KeyAccess,
+    validate,
+};
 use crate::{
     env::{rare, task::timeout},
     machine::{
@@ -171,6 +174,7 @@ impl Gateway {
         admit: &mut (dyn FnMut(usize) -> bool + Send),
     ) -> Result<KeysAtRevision, RequestError> {
         let reader = self.reader_for(consistency, context).await?;
+        self.await_work().await?;
         let read = pin!(reader.read_keys_within(keys, admit));
         match self
             .await_needed(&reader, |map| map.owners(keys), context, read)
@@ -178,6 +182,10 @@ impl Gateway {
         {
             Ok(found) => {
                 self.has_replied(found.revision);
+                if let Some(request) = AdmittedRequest::current() {
+                    let values = found.kvs.iter().flatten();
+                    (request.account()).count_work(values.map(|kv| kv.value.len()).sum());
+                }
                 if found.has_deadlines {
                     (self.await_time_of(found.kvs.iter().flatten(), context)).await?;
                 }

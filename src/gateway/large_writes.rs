@@ -1,7 +1,7 @@
 //! Admission of large writes, so that small ones beside them stay fast.
 //!
 //! All writes of the cluster share one log, and wait while a large one is written and sent. So a node has only a few
-//! megabytes of large writes in progress at a time, in the order of their arrival. The next ones wait here, where they
+//! megabytes of large writes in progress at a time. The next ones wait here, in the fair order of all admission, where they
 //! delay nobody. While the node also receives small writes, it admits only one megabyte, behind which those are soon done.
 
 use std::sync::{
@@ -9,10 +9,8 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use crate::env::{
-    rare,
-    task::{OwnedSemaphorePermit, Semaphore, yield_now},
-};
+use super::admission::{AdmittedRequest, FairPool, Grant, QueueKind};
+use crate::env::{rare, task::yield_now};
 
 /// Commands of up to this size in bytes are always admitted.
 const SMALL_BYTES: usize = 64 << 10;
@@ -29,7 +27,7 @@ const EXPECTED_US: u64 = 1_000_000;
 /// The large writes of a node. Clones share the limit.
 #[derive(Clone)]
 pub(super) struct LargeWrites {
-    room: Arc<Semaphore>,
+    room: FairPool,
     /// The time until which small writes are expected.
     shared_until_us: Arc<AtomicU64>,
 }
@@ -41,7 +39,7 @@ fn room_bytes() -> usize {
 impl Default for LargeWrites {
     fn default() -> Self {
         LargeWrites {
-            room: Arc::new(Semaphore::new(room_bytes())),
+            room: FairPool::new(room_bytes(), QueueKind::Writes),
             shared_until_us: Arc::default(),
         }
     }
@@ -49,7 +47,7 @@ impl Default for LargeWrites {
 
 impl LargeWrites {
     /// Waits until a command of this size may be proposed. A large one is in progress until its share is dropped.
-    pub async fn admit(&self, bytes: usize, now_us: u64) -> Option<OwnedSemaphorePermit> {
+    pub async fn admit(&self, bytes: usize, now_us: u64) -> Option<Grant> {
         if bytes <= rare::bound("the size of small writes", SMALL_BYTES, 256) {
             (self.shared_until_us).store(now_us + EXPECTED_US, Ordering::Relaxed);
             return None;
@@ -60,9 +58,12 @@ impl LargeWrites {
             true => ALONE_FACTOR,
             false => 1,
         };
-        let share = (bytes * weight).min(room_bytes()) as u32;
-        let admitted = self.room.clone().acquire_many_owned(share).await;
-        Some(admitted.expect("the semaphore is never closed"))
+        let share = AdmittedRequest::current().map(|it| it.account().share.clone());
+        Some(
+            self.room
+                .take(&share.unwrap_or_default(), bytes * weight)
+                .await,
+        )
     }
 }
 

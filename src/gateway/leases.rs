@@ -26,6 +26,7 @@ impl Gateway {
         ttl_s: u64,
         context: &RequestContext,
     ) -> Result<(i64, u64, WriteReply), RequestError> {
+        self.check_room_for_lease()?;
         let ttl_s = ttl_s.max(self.lease_ttl_min());
         loop {
             let chosen = match id {
@@ -58,7 +59,7 @@ impl Gateway {
     ) -> Result<Option<LeaseTime>, RequestError> {
         let settings = self.recent_settings(context).await?;
         if !settings.auth.is_unrestricted(&context.caller) {
-            self.lease_keys(id, Access::Write, context).await?;
+            self.read_lease(id, Access::Write, false, context).await?;
         }
         match self
             .ask_for_leases(LeaseRequest::KeepAlive(id), context)
@@ -106,7 +107,7 @@ impl Gateway {
             let reader = self.linearizable_reader(context).await?;
             let mut visible = Vec::new();
             for id in ids {
-                let read = pin!(reader.lease_keys(id, Access::Read));
+                let read = pin!(reader.read_lease(id, Access::Read, false));
                 match (self.await_shards(&reader, &KeyRange::all(), context, read)).await? {
                     Ok(_) => visible.push(id),
                     Err(QueryError::Refused(Refusal::Auth(AuthError::PermissionDenied))) => {}
@@ -125,12 +126,29 @@ impl Gateway {
         access: Access,
         context: &RequestContext,
     ) -> Result<Vec<bytes::Bytes>, RequestError> {
-        let reader = self.linearizable_reader(context).await?;
-        let read = pin!(reader.lease_keys(id, access));
-        match (self.await_shards(&reader, &KeyRange::all(), context, read)).await? {
-            Ok(keys) => Ok(keys),
-            Err(error) => Err(self.read_error(error, &context.caller).await),
-        }
+        self.read_lease(id, access, true, context).await
+    }
+
+    /// Checks that the caller has this access to all keys of a lease. Returns them if they `are_wanted`, and otherwise none.
+    pub(super) async fn read_lease(
+        &self,
+        id: i64,
+        access: Access,
+        are_wanted: bool,
+        context: &RequestContext,
+    ) -> Result<Vec<bytes::Bytes>, RequestError> {
+        let reader = &self.linearizable_reader(context).await?;
+        let read = || async move {
+            let read = pin!(reader.read_lease(id, access, are_wanted));
+            match (self.await_shards(reader, &KeyRange::all(), context, read)).await? {
+                Ok(keys) => Ok(keys),
+                Err(error) => Err(self.read_error(error, &context.caller).await),
+            }
+        };
+        let bytes_of = |keys: &Vec<bytes::Bytes>| {
+            size_of_val(&keys[..]) + keys.iter().map(|key| key.len()).sum::<usize>()
+        };
+        self.read_admitted(None, context, read, bytes_of).await
     }
 
     async fn ask_for_leases(

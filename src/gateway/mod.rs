@@ -9,6 +9,7 @@
 //! The gateway does not locate the leader. The replica loop (`node/replica/dispatch`) does, because it always has
 //! the latest state: it proposes a request, forwards it, or queues it until there is a leader.
 //!
+//! * `admission`: the share of each client in the thread and the memory of the node.
 //! * `context`: the caller, the identity and the deadline of a request.
 //! * `read`, `write` and `admin`: the three kinds of requests.
 //! * `effects`: the requests of a front end that executes commands by itself.
@@ -24,6 +25,7 @@
 //! * `repair`, `recovery`: the repairs that need an operator.
 //! * `queue`, `turn`: queues of clients, for locks and elections; a call that waits in one.
 //! * `whole_range`: ranges that are larger than a page.
+//! * `ceilings`: the limits on what the cluster stores.
 //! * `validate`: size limits.
 //! * `slow_requests`: the log of slow requests.
 //! * `large_writes`: limits the large writes in progress.
@@ -31,7 +33,10 @@
 //! * `split`: the requests that begin and cancel a split.
 
 mod admin;
+#[doc(hidden)]
+pub mod admission;
 mod backup;
+mod ceilings;
 mod context;
 mod effects;
 mod events;
@@ -78,9 +83,20 @@ use std::{
 
 use parking_lot::Mutex;
 
+use self::{
+    admission::ClientAdmission,
+    ceilings::LeaseLimit,
+    health::{FailedWrites, Trends},
+    large_writes::LargeWrites,
+    log_time::LogTimeCheck,
+    prefixes::TrafficSample,
+    slow_requests::SlowRequests,
+    whole_range::WholeRanges,
+};
 #[doc(hidden)]
 pub use self::{
     backup::with_snapshot_remedy,
+    ceilings::Ceiling,
     placement::PlacementCommand,
     prefixes::{PrefixSize, PrefixSizes, PrefixTraffic},
     recovery::ShardRecovery,
@@ -94,18 +110,10 @@ pub use self::{
     whole_range::RangePages,
     write::WriteReply,
 };
-use self::{
-    health::{FailedWrites, Trends},
-    large_writes::LargeWrites,
-    log_time::LogTimeCheck,
-    prefixes::TrafficSample,
-    slow_requests::SlowRequests,
-    whole_range::WholeRanges,
-};
 use crate::{
     cluster::Members,
     config::Limits,
-    env::{Clock, LogLimit, task::Semaphore},
+    env::{Clock, LogLimit, rare, task::Semaphore},
     node::{Node, Status},
     types::ShardId,
 };
@@ -121,7 +129,9 @@ pub struct Gateway {
     limits: Limits,
     /// The maximum number of conditions, and of operations in each branch, of a transaction.
     operations_max: usize,
+    admission: ClientAdmission,
     large_writes: LargeWrites,
+    lease_limit: LeaseLimit,
     /// The number of lease ids that this node has chosen.
     lease_count: Arc<AtomicU64>,
     whole_ranges: WholeRanges,
@@ -131,6 +141,8 @@ pub struct Gateway {
     has_caught_up: Arc<AtomicBool>,
     /// The limit on log messages about callers that are refused.
     refusals: Arc<LogLimit>,
+    /// The limit on log messages about failed logins.
+    failed_logins: Arc<LogLimit>,
     slow: SlowRequests,
     /// The right to look for the absence of a leader.
     leader_lookout: Arc<Semaphore>,
@@ -146,14 +158,18 @@ pub struct Gateway {
 impl Gateway {
     /// Creates the gateway of `host`. Deadlines are measured with `clock`.
     pub fn new(host: Node, clock: Clock, limits: Limits) -> Gateway {
+        let message_bytes = rare::bound("the memory for messages", limits.message_bytes_max, 256);
         Gateway {
             host,
+            admission: ClientAdmission::new(message_bytes, clock.clone()),
             large_writes: LargeWrites::default(),
+            lease_limit: LeaseLimit::default(),
             lease_count: Arc::default(),
             whole_ranges: WholeRanges::default(),
             replied: Arc::default(),
             has_caught_up: Arc::default(),
             refusals: Arc::new(LogLimit::new(clock.clone())),
+            failed_logins: Arc::new(LogLimit::new(clock.clone())),
             slow: SlowRequests::new(limits.slow_request_ms, clock.clone()),
             leader_lookout: Arc::new(Semaphore::new(1)),
             log_time: LogTimeCheck::default(),
@@ -180,6 +196,12 @@ impl Gateway {
     #[doc(hidden)]
     pub fn operations_max(&self) -> usize {
         self.operations_max
+    }
+
+    /// The admission of its clients.
+    #[doc(hidden)]
+    pub fn admission(&self) -> &ClientAdmission {
+        &self.admission
     }
 
     /// The members as this node knows them; may be stale.

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use super::{Consistency, Gateway, RequestContext};
+use super::{Consistency, Gateway, RequestContext, admission::AdmittedRequest};
 use crate::{
     env::{
         rare,
@@ -179,6 +179,8 @@ impl Gateway {
         name: &Bytes,
         context: &RequestContext,
     ) -> Result<(Vec<KeyValue>, Revision), RequestError> {
+        // Its response is small, and may follow much later.
+        AdmittedRequest::current().inspect(|request| request.forgo_reservations());
         let query = Query {
             skip_count: true,
             ..Query::of(members(name))

@@ -5,12 +5,17 @@
 
 use std::{pin::pin, sync::atomic::Ordering, time::Duration};
 
-use super::{Gateway, RequestContext, SHARD, WriteReply, prefixes::KeyAccess, validate};
+use super::{
+    Gateway, RequestContext, SHARD, WriteReply,
+    admission::{page_bytes, results_bytes},
+    prefixes::KeyAccess,
+    validate,
+};
 use crate::{
     env::{rare, task::timeout},
     machine::{
         Caller, Footprint, MachineError, Op, OpResult, Page, Query, QueryError, Reader, Refusal,
-        Request, Txn,
+        Reply, Request, Txn,
     },
     node::{Behind, RequestError},
     raft::RoleName,
@@ -76,16 +81,27 @@ impl Gateway {
             }
             Consistency::Linearizable => match self.reader_unless_stalled(context).await? {
                 Some(reader) => (reader, None),
-                None => return Box::pin(self.read_on_leader(query, context)).await,
+                None => {
+                    let read = || self.read_on_leader(query.clone(), context);
+                    let bytes_of = |reply: &ReadReply| page_bytes(&reply.page);
+                    return Box::pin(self.read_admitted(None, context, read, bytes_of)).await;
+                }
             },
         };
         let ready_us = self.clock.now_us();
-        let read = pin!(reader.query(&query));
-        let read = self.await_shards(&reader, &query.keys, context, read);
-        let (revision, page) = match read.await? {
-            Ok(answer) => answer,
-            Err(error) => return Err(self.read_error(error, &context.caller).await),
+        let (reader, query) = (&reader, &query);
+        let read = || async move {
+            let read = pin!(reader.query(query));
+            match self
+                .await_shards(reader, &query.keys, context, read)
+                .await?
+            {
+                Ok(answer) => Ok(answer),
+                Err(error) => Err(self.read_error(error, &context.caller).await),
+            }
         };
+        let bytes_of = |(_, page): &(Revision, Page)| page_bytes(page);
+        let (revision, page) = (self.read_admitted(Some(query), context, read, bytes_of)).await?;
         // A probe waits for each election and each start, and reports its own failure.
         if context.caller != Caller::Cluster {
             self.report_slow_read(began_us, ready_us, page.count);
@@ -120,16 +136,20 @@ impl Gateway {
         let Some(reader) = self.reader_unless_stalled(context).await? else {
             return self.execute(Request::Txn(txn), context).await;
         };
-        let needs = |map: &_| Footprint::of(&txn).touched(map);
-        let read = pin!(reader.transaction(&txn));
-        let read = self.await_needed(&reader, needs, context, read);
-        match read.await? {
-            Ok(reply) => Ok(WriteReply {
-                reply,
-                term: self.host.term(SHARD),
-            }),
-            Err(error) => Err(self.read_error(error, &context.caller).await),
-        }
+        let (reader, txn) = (&reader, &txn);
+        let read = || async move {
+            let needs = |map: &_| Footprint::of(txn).touched(map);
+            let read = pin!(reader.transaction(txn));
+            match self.await_needed(reader, needs, context, read).await? {
+                Ok(reply) => Ok(reply),
+                Err(error) => Err(self.read_error(error, &context.caller).await),
+            }
+        };
+        let bytes_of = |reply: &Reply| results_bytes(&reply.results);
+        Ok(WriteReply {
+            reply: self.read_admitted(None, context, read, bytes_of).await?,
+            term: self.host.term(SHARD),
+        })
     }
 
     /// Returns the error of a caller's failed read, and reports a damaged file.

@@ -122,4 +122,14 @@ impl Gateway {
         }
         refusal.into()
     }
+
+    /// Logs a failed login. Anybody can cause one, with any name, so the lines are short and few.
+    #[doc(hidden)]
+    pub fn log_failed_login(&self, name: &str, error: &RequestError) {
+        const NAME_CHARS_MAX: usize = 64;
+        if let Some(suppressed) = self.failed_logins.permit() {
+            let user: String = name.chars().take(NAME_CHARS_MAX).collect();
+            tracing::warn!(target: "audit", user, "login failed: {error}{suppressed}");
+        }
+    }
 }

@@ -66,7 +66,7 @@ impl Gateway {
             return Ok(());
         }
         for id in leases {
-            self.lease_keys(id, Access::Write, context).await?;
+            self.read_lease(id, Access::Write, false, context).await?;
         }
         Ok(())
     }
@@ -92,8 +92,8 @@ impl Gateway {
         mut read: impl Future<Output = T> + Unpin,
     ) -> Result<T, RequestError> {
         let needed = || reader.slot_map().as_ref().map(&needs).unwrap_or_default();
-        while let Some(reason) = self.host.read_refusal(needed)
-            && !reader.is_stale()
+        while !reader.is_stale()
+            && let Some(reason) = self.host.read_refusal(needed)
         {
             if !Box::pin(self.pause(context)).await {
                 return Err(RequestError::Unavailable(reason));

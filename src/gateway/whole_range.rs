@@ -11,7 +11,7 @@
 
 use std::{future::ready, sync::Arc};
 
-use super::{Consistency, Gateway, ReadReply, RequestContext, SHARD, validate};
+use super::{Consistency, Gateway, ReadReply, RequestContext, SHARD, admission::refuse, validate};
 use crate::{
     env::{
         rare,
@@ -240,6 +240,12 @@ impl Gateway {
     ) -> Result<OwnedSemaphorePermit, RequestError> {
         let room = self.whole_ranges.0.clone().acquire_owned();
         let room = self.wait_for_room(room, context).await?;
+        // Joined ranges outgrow the memory that their first pages have reserved.
+        while self.admission.budget().is_overdrawn() {
+            if !self.pause(context).await {
+                return Err(too_many_ranges());
+            }
+        }
         Ok(room.expect("the semaphore is never closed"))
     }
 
@@ -248,10 +254,8 @@ impl Gateway {
         room: impl Future<Output = T>,
         context: &RequestContext,
     ) -> Result<T, RequestError> {
-        timeout(self.remaining(context), room).await.map_err(|_| {
-            let reason = "too many large ranges are being read: read them in pages";
-            RequestError::Unavailable(reason.to_owned())
-        })
+        let room = timeout(self.remaining(context), room).await;
+        room.map_err(|_| too_many_ranges())
     }
 
     /// Returns true if all members answer the ranges of a transaction whole, and can sort them.
@@ -307,6 +311,10 @@ async fn sort<T: Send + 'static, O: Future<Output = Result<(), RequestError>>>(
     let (done, result) = oneshot::channel();
     offload(Box::new(move || drop(done.send(work())))).await?;
     Ok(result.await.expect("the work has ended")?)
+}
+
+fn too_many_ranges() -> RequestError {
+    refuse("too many large ranges are being read: read them in pages")
 }
 
 /// Returns the size of the keys and values of a page.

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{Gateway, RequestContext, SHARD, validate};
+use super::{Gateway, RequestContext, SHARD, admission::refuse, validate};
 use crate::{
     env::{rare, task::timeout},
     machine::{
@@ -114,8 +114,9 @@ impl Gateway {
         let (began_us, mut attempts) = (self.clock.now_us(), 0);
         let admission = self.large_writes.admit(command.len(), began_us);
         let Ok(_admission) = timeout(self.remaining(context), admission).await else {
-            let reason = "too many large writes are in progress: send fewer at a time";
-            return Err(RequestError::Unavailable(reason.to_owned()));
+            return Err(refuse(
+                "too many large writes are in progress: send fewer at a time",
+            ));
         };
         // The reason why an earlier attempt may have had an effect.
         let mut doubt = None;

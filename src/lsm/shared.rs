@@ -46,6 +46,14 @@ impl SharedResources {
         self.0.open.load(Ordering::Relaxed).max(1)
     }
 
+    /// Shrinks the cache of blocks, or restores its size.
+    #[doc(hidden)]
+    pub fn set_cache_small(&self, is_small: bool) {
+        if let Some(reads) = self.0.reads.get() {
+            reads.set_cache_small(is_small);
+        }
+    }
+
     /// Adds a database.
     pub(crate) fn join(&self, options: &Options) -> Share {
         let reads = (self.0.reads).get_or_init(|| ReadPools::new(options).into());

@@ -35,7 +35,7 @@ pub(super) struct Bounds {
     pub reply_bytes_max: usize,
     /// Stored values that the puts of one transaction keep, in bytes.
     pub kept_bytes_max: usize,
-    /// Keys that one transaction may change: what is held in memory until all of it is known.
+    /// Keys that one transaction may change.
     pub changes_max: usize,
     /// Keys that one transaction may read, in its ranges and deletions together: all writes wait for it.
     pub reads_max: u64,
@@ -45,6 +45,10 @@ pub(super) struct Bounds {
     pub page_keys_max: u64,
     /// True if a range in a transaction is not cut at the end of a page.
     pub has_whole_ranges: bool,
+    /// True if the keys that a transaction deletes count neither as changes nor as reads.
+    pub has_unlimited_deletions: bool,
+    /// The memory for the keys that a transaction deletes, in bytes; further ones are read twice. No outcome depends on it.
+    pub deletion_bytes_max: usize,
 }
 
 impl Bounds {
@@ -62,6 +66,8 @@ impl Bounds {
             page_bytes_max: 2 << 20,
             page_keys_max: 10_000,
             has_whole_ranges: false,
+            has_unlimited_deletions: false,
+            deletion_bytes_max: rare::bound("the memory of deletions", 4 << 20, 64),
         }
     }
 
@@ -71,6 +77,10 @@ impl Bounds {
         match version {
             TEST_VERSION.. => Bounds {
                 session_outcome_bytes_max: self.session_outcome_bytes_max / 2,
+                ..self.at(since::UNLIMITED_DELETIONS)
+            },
+            since::UNLIMITED_DELETIONS.. => Bounds {
+                has_unlimited_deletions: true,
                 ..self.at(since::REPEATED_VALUES)
             },
             since::REPEATED_VALUES.. => Bounds {
@@ -110,6 +120,8 @@ impl Bounds {
             page_bytes_max: 160,
             page_keys_max: 3,
             has_whole_ranges: false,
+            has_unlimited_deletions: false,
+            deletion_bytes_max: 300,
         }
     }
 }

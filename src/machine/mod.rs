@@ -124,7 +124,8 @@ pub use state::settings::ClusterSettings;
 pub use storage::resources::MachineResources;
 pub use version::{CALLERS_VERSION, TEST_VERSION, VERSION, permitted_version, since};
 pub use watch::events::{ChangeEvent, EventPage};
-pub use watch::watch_set::WatchSet;
+pub use watch::page::{ChangePlace, WatchPage};
+pub use watch::watch_set::{PageRead, WatchSet};
 
 use crate::cluster::Members;
 use bounds::Bounds;

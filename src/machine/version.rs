@@ -82,6 +82,10 @@ pub mod since {
     pub const HASH_LANES: u32 = 5;
     /// The record of the log's durable end has a name that is copied before the segments. Earlier releases refuse that name.
     pub const LEADING_LOG_END: u32 = 6;
+    /// A transaction can delete any number of keys.
+    pub const UNLIMITED_DELETIONS: u32 = 6;
+    /// Eight times as many leases can exist.
+    pub const MANY_LEASES: u32 = 6;
 }
 
 /// Returns the newest cluster version that these members permit.

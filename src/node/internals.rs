@@ -62,6 +62,24 @@ impl Node {
         memtable_bytes + cache_bytes + log_bytes + events_bytes
     }
 
+    /// Returns the number of state machines on this node.
+    pub fn machine_count(&self) -> usize {
+        self.machine_resources().map_or(1, |it| it.machines())
+    }
+
+    /// Shrinks the cache of blocks, or restores its size.
+    pub fn set_cache_small(&self, is_small: bool) {
+        if let Some(resources) = self.machine_resources() {
+            resources.set_cache_small(is_small);
+        }
+    }
+
+    /// Returns the resources of the state machines; `None` once the node has stopped.
+    fn machine_resources(&self) -> Option<MachineResources> {
+        let tasks = self.inner.tasks.lock();
+        tasks.as_ref().map(|it| it.resources.machines.clone())
+    }
+
     /// Returns the shortest time after which a follower begins an election.
     pub fn election_timeout(&self) -> Duration {
         self.inner.config.limits.election_timeout()

@@ -12,6 +12,7 @@ use crate::{
         rare,
         task::{OwnedSemaphorePermit, Semaphore, select, timeout},
     },
+    gateway::admission::refuse,
     node::RequestError,
 };
 
@@ -132,7 +133,7 @@ impl Reservation {
         timeout(patience, wait).await.map_err(|_| {
             let reason =
                 "the node has no memory for it now: retry, or raise `limits.message_bytes_max`";
-            RequestError::Unavailable(reason.to_owned())
+            refuse(reason)
         })
     }
 

@@ -14,9 +14,10 @@ use bytes::Bytes;
 use hyper::{Request, Response};
 use tonic::{Status, body::Body, codegen::Service, service::Routes};
 
-use self::kv_calls::KvMethod;
 pub(super) use self::long_requests::LongRequests;
+use self::{kv_calls::KvMethod, long_requests::QUEUED_CALLS};
 use super::{
+    client_services::STREAMING_SERVICES,
     connections::{Handler, PendingResponse, RequestBody, is_grpc},
     http::{asked_timeout, error::HttpError},
     json::without_beta,
@@ -25,17 +26,23 @@ use super::{
 };
 use crate::{
     api::{
-        grpc::{KvService, WatchService, errors},
+        access::class_of,
+        auth::Credentials,
+        grpc::{KvService, WatchService, credentials_in, errors},
         offload::Offload,
     },
     env::task::{Semaphore, timeout},
+    gateway::admission::WorkClass,
     node::RequestError,
 };
 
 /// The beginning of the paths whose requests open a connection to another member.
 const REPORTS_PATH: &str = "/v1/members/";
 
-/// The time that such a request waits for its turn.
+/// The call whose responses follow the leader of an election.
+const OBSERVE: &str = "/v3electionpb.Election/Observe";
+
+/// The time that a request for a report waits for its turn.
 const REPORT_WAIT: Duration = Duration::from_secs(2);
 
 /// The gRPC services of a node.
@@ -68,6 +75,9 @@ impl GrpcServices {
     }
 
     fn call_other(&self, request: Request<MessageReader>) -> PendingResponse {
+        if let Err(error) = self.admit_stream(&request) {
+            return Box::pin(std::future::ready(errors::of_request(error).into_http()));
+        }
         if watch_stream::is_watch(&request) {
             return Box::pin(watch_stream::call(self.watches.clone(), request));
         }
@@ -79,6 +89,29 @@ impl GrpcServices {
             let Ok(response) = call.await;
             response
         })
+    }
+
+    /// Admits a call as a stream if it lasts as long as its client wants. Errors: its connection has its share of those.
+    fn admit_stream(&self, request: &Request<MessageReader>) -> Result<(), RequestError> {
+        let path = request.uri().path();
+        let mut lasting = STREAMING_SERVICES
+            .iter()
+            .chain(&QUEUED_CALLS)
+            .chain([&OBSERVE]);
+        if !lasting.any(|it| path.starts_with(it)) {
+            return Ok(());
+        }
+        let Credentials { token, common_name } =
+            credentials_in(request.headers(), request.extensions().get().cloned());
+        let is_stranger = token.is_none()
+            && common_name.is_none()
+            && self.rules.gateway.settings().auth.is_enabled();
+        let class = if is_stranger {
+            WorkClass::Stranger
+        } else {
+            class_of(path)
+        };
+        request.body().memory().admitted().begin_stream(class)
     }
 
     /// Executes a call from a connection.

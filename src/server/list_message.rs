@@ -193,7 +193,7 @@ mod tests {
             let page = RangeResponse { kvs: response.kvs.clone(), ..RangeResponse::default() };
             let first_keys = || {
                 let pages = vec![Bytes::from(page.encode_to_vec()); 2];
-                EncodedKeys { bytes: 2 * page.encoded_len(), pages }
+                EncodedKeys { pages }
             };
             let mut whole = response.clone();
             first_keys().prepend_to(&mut whole);

@@ -40,7 +40,7 @@ use crate::{
         Clock, ProcessUsage, machine_rng,
         task::{Tasks, spawn, watch},
     },
-    gateway::Gateway,
+    gateway::{Gateway, admission::ClientAdmission},
     node::Node,
     peers::{PeerService, PeerTraffic},
     types::NodeId,
@@ -88,6 +88,8 @@ impl Ports<'_> {
         };
         // Clones of a port share its limits and certificates.
         let client = self.client_port(files, Arc::new(filtered));
+        let budget_bytes = self.settings.startup.memory_budget;
+        tasks.spawn((client.limits.clone()).guard_memory(self.gateway.clone(), budget_bytes));
         let mut clients = Vec::new();
         for (at, listener) in sockets.clients.into_iter().enumerate() {
             let mut port = client.clone();
@@ -149,7 +151,6 @@ impl Ports<'_> {
         let Limits {
             value_bytes_max,
             connections_max,
-            message_bytes_max,
             ..
         } = self.config.limits;
         let connections = connections_max.min(files.clients);
@@ -158,8 +159,8 @@ impl Ports<'_> {
             budget_bytes,
             gateway: self.gateway.clone(),
         });
-        let limits =
-            ConnectionLimits::new(connections, message_bytes_max, &self.clock).for_memory(memory);
+        let admission = self.gateway.admission().clone();
+        let limits = ConnectionLimits::new(connections, admission, memory, &self.clock);
         self.metrics.collect_connections(limits.clone());
         ServerPort {
             name: "client",
@@ -242,6 +243,7 @@ impl Ports<'_> {
         connections: usize,
         handler: SharedHandler,
     ) -> ServerPort {
+        let admission = ClientAdmission::new(SMALL_BUDGET, self.clock.clone());
         ServerPort {
             name,
             tls: None,
@@ -252,7 +254,7 @@ impl Ports<'_> {
                 assumed_bytes: SMALL_BUDGET,
             },
             streams: &[],
-            limits: ConnectionLimits::new(connections, SMALL_BUDGET, &self.clock),
+            limits: ConnectionLimits::new(connections, admission, None, &self.clock),
             handler,
         }
     }

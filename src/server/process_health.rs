@@ -19,7 +19,10 @@ use crate::{
     backup::BackupError,
     config::BackupSchedule,
     env::{Clock, ProcessUsage},
-    gateway::health::{ArchiveFacts, BackupFacts, CertificateExpiry, ProcessFacts, ResourceUse},
+    gateway::{
+        Gateway,
+        health::{ArchiveFacts, BackupFacts, CertificateExpiry, ProcessFacts, ResourceUse},
+    },
     lifecycle::BackupObserver,
     tls::TlsContext,
 };
@@ -36,6 +39,7 @@ pub(crate) struct ProcessHealth {
     /// The last measurement. Counting the open files takes too long for each report.
     usage: Arc<Mutex<ProcessUsage>>,
     data_dir: String,
+    quota_bytes: Option<u64>,
 }
 
 /// The results of the scheduled backups of this node.
@@ -54,6 +58,7 @@ impl ProcessHealth {
         backups: Option<Arc<BackupResults>>,
         metrics: &Metrics,
         data_dir: &Path,
+        quota_bytes: Option<u64>,
     ) -> Self {
         let ports = certificates.client.iter().chain(&certificates.peer.tls);
         let data_dir = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_owned());
@@ -63,11 +68,12 @@ impl ProcessHealth {
             syncs: Some(metrics.recent_syncs()),
             usage: Arc::default(),
             data_dir: data_dir.display().to_string(),
+            quota_bytes,
         }
     }
 
-    /// Returns the present facts. Both ports may use the same file, which counts once.
-    pub fn facts(&self) -> ProcessFacts {
+    /// Returns the present facts of the process around a gateway. Both ports may use the same file, which counts once.
+    pub fn facts(&self, gateway: &Gateway) -> ProcessFacts {
         let mut files = Vec::from_iter(self.ports.iter().flat_map(TlsContext::expiries));
         files.sort();
         files.dedup_by(|next, kept| next.0 == kept.0);
@@ -90,6 +96,9 @@ impl ProcessHealth {
                 used: usage.open_files,
                 limit: usage.open_files_max,
             },
+            load: gateway.admission().load(),
+            ceilings: gateway.ceilings(),
+            quota_bytes: self.quota_bytes,
             data_dir: self.data_dir.clone(),
         }
     }

@@ -186,7 +186,13 @@ impl Server {
         let node = local.node;
         let schedule = backups.as_ref().map(|(_, schedule)| schedule);
         let results = schedule.map(|schedule| BackupResults::new(schedule, &metrics));
-        let health = ProcessHealth::new(&certificates, results.clone(), &metrics, &config.data_dir);
+        let health = ProcessHealth::new(
+            &certificates,
+            results.clone(),
+            &metrics,
+            &config.data_dir,
+            startup.quota_bytes.map(u64::from),
+        );
         let assembly = NodeAssembly {
             node_config: node_config(&config, &local),
             config: config.clone(),

@@ -56,12 +56,13 @@ pub(super) async fn respond(
         encode()
     } else {
         memory.release();
-        let held = memory.hold(length);
-        let _held = held.ok_or_else(|| no_memory_for_response(false))?;
+        if !memory.try_reserve(length) {
+            return Err(no_memory_for_response(false));
+        }
         Box::pin(offload.run(encode)).await.ok().flatten()
     };
     let encoded = encoded.ok_or_else(|| no_memory_for_response(false))?;
-    Ok(UnaryBody::Whole(encoded).into_response(metadata))
+    Ok(UnaryBody::whole(encoded, memory).into_response(metadata))
 }
 
 /// Encodes the response to a read. A large one is encoded while it is sent.
@@ -75,7 +76,7 @@ pub(super) async fn respond_to_range(
     let length = is_short.then(|| message.encoded_len());
     let small = length.filter(|length| framing::PREFIX_BYTES + length <= UNCOUNTED_BYTES);
     if let Some(whole) = small.and_then(|length| framing::encode_with_length(&message, length)) {
-        return Ok(UnaryBody::Whole(whole).into_response(metadata));
+        return Ok(UnaryBody::whole(whole, memory).into_response(metadata));
     }
     memory.release();
     let list = Box::pin(ListMessage::of_range(message, first_keys)).await;
@@ -86,6 +87,12 @@ pub(super) async fn respond_to_range(
 }
 
 impl UnaryBody {
+    /// Takes a message. A small one counts as unread output of its request, and a large one against the budget.
+    fn whole(message: Bytes, memory: &RequestMemory) -> UnaryBody {
+        (memory.admitted().output()).add(message.len().min(UNCOUNTED_BYTES));
+        UnaryBody::Whole(message)
+    }
+
     fn into_response(self, metadata: MetadataMap) -> Response<Body> {
         let mut response = Response::new(Body::new(self));
         let headers = response.headers_mut();

@@ -2,7 +2,7 @@
 
 use tonic::{Code, Status};
 
-use crate::rpc::etcd::{is_not_done, reason_of};
+use crate::rpc::etcd::{TOO_MANY_REQUESTS, is_not_done, reason_of};
 
 /// The error of a call.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -46,6 +46,7 @@ pub(super) enum Fate {
 pub(super) fn fate(status: &Status) -> Fate {
     match status.code() {
         Code::Unavailable if is_not_done(status) => Fate::NotDone,
+        Code::ResourceExhausted if status.message() == TOO_MANY_REQUESTS => Fate::NotDone,
         _ if is_not_done(status) => Fate::Refused,
         // Servers that do not mark their errors (etcd) return these codes before executing a request.
         Code::InvalidArgument | Code::Unimplemented => Fate::Refused,

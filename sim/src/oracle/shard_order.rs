@@ -58,6 +58,7 @@ fn command(execution: &Execution, data: Bytes) -> ExecutedCommand {
         data,
         group: execution.shard,
         log_time_ms: execution.log_time_ms,
+        version: execution.version,
         refusal: execution.refusal.clone(),
     }
 }
@@ -216,6 +217,7 @@ mod tests {
             refusal: None,
             revision,
             log_time_ms: 0,
+            version: sisyphus::machine::VERSION,
             membership: Membership::default(),
             shards: (shard == 0).then(|| SlotMap::new(2)),
             has_handed_over: false,

@@ -30,7 +30,7 @@ pub use self::common_name::common_name;
 pub use self::{passwords::Passwords, tokens::Tokens};
 use crate::{
     env::task::timeout,
-    gateway::{Gateway, RequestContext},
+    gateway::{Gateway, RequestContext, admission::AdmittedRequest},
     machine::{AuthChange, AuthError, AuthStore, AuthenticatedUser, Caller},
     node::RequestError,
 };
@@ -54,6 +54,13 @@ pub struct Authenticator {
     gateway: Gateway,
     tokens: Tokens,
     passwords: Passwords,
+}
+
+/// Records the user of the present request in the account of its connection.
+fn record_user(name: &str) {
+    if let Some(request) = AdmittedRequest::current() {
+        request.account().set_user(name);
+    }
 }
 
 impl Authenticator {
@@ -102,6 +109,7 @@ impl Authenticator {
             }),
             (None, None) => return Ok(self.tokens.none()),
         };
+        record_user(&user.name);
         Ok(Caller::User(user))
     }
 
@@ -115,8 +123,11 @@ impl Authenticator {
         let auth = &self.gateway.latest_settings(context).await?.auth;
         let checked = self.check_password(auth, name, password, context).await;
         match &checked {
-            Ok(_) => tracing::info!(target: "audit", user = name, "logged in"),
-            Err(error) => tracing::warn!(target: "audit", user = name, "login failed: {error}"),
+            Ok(_) => {
+                record_user(name);
+                tracing::info!(target: "audit", user = name, "logged in");
+            }
+            Err(error) => self.gateway.log_failed_login(name, error),
         }
         checked
     }

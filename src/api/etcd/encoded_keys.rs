@@ -13,8 +13,6 @@ use crate::{machine::KeyValue, proto::etcdserverpb::RangeResponse};
 pub struct EncodedKeys {
     /// Responses that have only keys. In protobuf, messages in a row are one message with the items of them all.
     pub pages: Vec<Bytes>,
-    /// Their size.
-    pub bytes: usize,
 }
 
 impl EncodedKeys {
@@ -26,7 +24,6 @@ impl EncodedKeys {
         };
         let page = page.encode_to_vec();
         let bytes = page.len();
-        self.bytes += bytes;
         self.pages.push(page.into());
         bytes
     }

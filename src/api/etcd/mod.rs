@@ -40,7 +40,7 @@ pub use sisyphus_proto::{
     fields::{corruption_alarm, is_alarm, signed, space_alarm},
     metadata::{
         BEHIND_ENTRIES, CLIENT_ID, LEADER_HEARD_MS, MIN_REVISION, SEQUENCE, SESSION_START,
-        SKIP_COUNT, WALL_MS, is_not_done, not_done, reason_of, with_reason,
+        SKIP_COUNT, TOO_MANY_REQUESTS, WALL_MS, is_not_done, not_done, reason_of, with_reason,
     },
 };
 pub use watch::{WatchRange, event, watch};

@@ -10,11 +10,11 @@ use tonic::Status;
 
 use crate::{
     api::{
-        etcd::{InvalidRequest, not_done, with_reason},
+        etcd::{InvalidRequest, TOO_MANY_REQUESTS, not_done, with_reason},
         request::expired_session_help,
     },
     cluster::{AdminError, AdminErrorKind},
-    gateway::exceeds_value_limit,
+    gateway::{admission::overload_in, exceeds_value_limit},
     machine::{AuthError, Refusal},
     node::RequestError,
 };
@@ -28,7 +28,10 @@ pub fn of_request(error: RequestError) -> Status {
         RequestError::Invalid(reason) => invalid(&reason),
         RequestError::Refused(refusal) => of_refusal(&refusal),
         RequestError::Admin(error) => not_done(of_admin(&error)),
-        RequestError::Unavailable(reason) => not_done(timed_out("", &reason)),
+        RequestError::Unavailable(reason) => not_done(match overload_in(&reason) {
+            Some(reason) => with_reason(Status::resource_exhausted(TOO_MANY_REQUESTS), reason),
+            None => timed_out("", &reason),
+        }),
         RequestError::TooLarge(reason) => {
             not_done(Status::resource_exhausted(format!("etcdserver: {reason}")))
         }

@@ -17,7 +17,7 @@ use crate::{
         rare,
         task::{Sender, channel, spawn, yield_now},
     },
-    gateway::{Consistency, RangePages, RequestContext, WriteReply},
+    gateway::{Consistency, RangePages, RequestContext, WriteReply, admission::AdmittedRequest},
     machine::{RangeEnd, Txn},
     node::RequestError,
     proto::etcdserverpb::{
@@ -197,7 +197,9 @@ impl Kv for KvService {
             return Err(errors::of_invalid_request(unsupported));
         }
         let (parts, stream) = channel(1);
-        spawn(self.clone().send_range(read, context, parts));
+        spawn(AdmittedRequest::inherit(
+            self.clone().send_range(read, context, parts),
+        ));
         Ok(Response::new(ReceiverStream::new(stream)))
     }
 

@@ -5,7 +5,8 @@ use prost::Message;
 use crate::{
     api::{etcd, etcd::WatchRange},
     env::{rare, task::yield_now},
-    machine::{ChangeEvent, EventPage, MachineError, Reader},
+    gateway::admission::UNCOUNTED_BYTES,
+    machine::{ChangeEvent, ChangePlace, QueryError, Reader, WatchPage},
     proto::mvccpb::Event,
     types::Revision,
 };
@@ -14,23 +15,33 @@ use crate::{
 /// fragments of about this size.
 const PAGE_BYTES: usize = 1 << 20;
 
-/// The number of events after which a stream yields. A large deletion has all of its events on one page.
+/// The number of events after which a stream yields.
 const EVENTS_PER_TURN: usize = 1_024;
 
-/// The size of previous values, in pages, from which a response needs its memory before it is complete. They are read for
-/// each stream, whereas streams share the values of events.
+/// The size of a part, in pages, from which it needs its memory before it is complete.
 const OVERSIZED_PAGES: usize = 2;
+
+/// The memory of an event beside its keys and values, in bytes. A list that grows exists twice for a moment.
+const EVENT_BYTES: usize = 2 * size_of::<Event>();
+
+/// The size that is assumed for a deleted value before it is read, in bytes.
+const DELETED_BYTES: usize = 4 << 10;
 
 /// Returns [`PAGE_BYTES`], or the size of a simulation.
 pub(super) fn page_bytes() -> usize {
     rare::bound("a page of events", PAGE_BYTES, 32)
 }
 
-/// The events of a page that a watch asks for. With their previous values they may be far larger than the page, so they are
-/// converted part by part.
+/// The events of a page that a watch asks for. With their previous values and the rest of their last revision they may be far
+/// larger than the page, so they are read and converted part by part.
 pub(super) struct PageParts {
+    /// The next events. Empty only after the last one.
     rest: std::vec::IntoIter<ChangeEvent>,
     through: Revision,
+    /// The place of the events of the last revision that follow those.
+    unread: Option<ChangePlace>,
+    /// The watched range; `None` if the page has all of its events.
+    divided: Option<WatchRange>,
     has_previous: bool,
     has_fragments: bool,
 }
@@ -43,31 +54,37 @@ pub(super) struct PagePart {
     pub revision: Revision,
     /// True if the next part has further events of the last revision.
     pub is_fragment: bool,
-    /// The size of the previous versions.
+    /// The size of what was read for this stream alone. Streams share the events of a whole page.
     bytes: usize,
+    /// That size when memory was last reserved.
+    reserved_bytes: usize,
     /// The memory that the events take, in bytes.
     pub memory_bytes: usize,
 }
 
+/// Returns those events that a watch asks for.
+fn wanted(mut events: Vec<ChangeEvent>, range: &WatchRange) -> std::vec::IntoIter<ChangeEvent> {
+    events.retain(|event| match event.kv {
+        Some(_) => range.puts,
+        None => range.deletions,
+    });
+    events.into_iter()
+}
+
 impl PageParts {
-    /// Selects the events of a watch, each with the previous version of its key if `has_previous`.
+    /// Selects the events of a watch, each with the previous version of its key if `has_previous`. They must be
+    /// [read on](Self::read_on) first.
     pub fn new(
-        EventPage {
-            mut events,
-            through,
-        }: EventPage,
+        page: WatchPage,
         range: &WatchRange,
         has_previous: bool,
         has_fragments: bool,
     ) -> PageParts {
-        events.retain(|event| match event.kv {
-            Some(_) => range.puts,
-            None => range.deletions,
-        });
-        let rest = events.into_iter();
         PageParts {
-            rest,
-            through,
+            rest: wanted(page.events, range),
+            through: page.through,
+            unread: page.rest,
+            divided: page.rest.map(|_| range.clone()),
             has_previous,
             has_fragments,
         }
@@ -78,13 +95,28 @@ impl PageParts {
         self.rest.len() == 0
     }
 
+    /// Returns true if the next part may take much more memory than its page. A previous value is about as large as the new one.
+    pub fn may_be_large(&self) -> bool {
+        let bytes =
+            |event: &ChangeEvent| event.kv.as_ref().map_or(DELETED_BYTES, |kv| kv.value.len());
+        let previous_bytes = || self.rest.as_slice().iter().map(bytes).sum::<usize>();
+        self.divided.is_some() || self.has_previous && previous_bytes() > UNCOUNTED_BYTES
+    }
+
+    /// Reads the last revision up to its next event that the watch asks for, unless one is at hand.
+    pub async fn read_on(&mut self, reader: &Reader) -> Result<(), QueryError> {
+        while self.is_empty()
+            && let (Some(place), Some(range)) = (self.unread, &self.divided)
+        {
+            let page = Box::pin(reader.rest_of_revision(&range.keys, place, page_bytes())).await?;
+            (self.rest, self.unread) = (wanted(page.events, range), page.rest);
+        }
+        Ok(())
+    }
+
     /// Reads events into `part` until it is complete, and returns true then. False while a revision that cannot be divided has
     /// made it [oversized](OVERSIZED_PAGES): the caller reserves memory and continues.
-    pub async fn fill(
-        &mut self,
-        reader: &Reader,
-        part: &mut PagePart,
-    ) -> Result<bool, MachineError> {
+    pub async fn fill(&mut self, reader: &Reader, part: &mut PagePart) -> Result<bool, QueryError> {
         let page_bytes = page_bytes();
         let mut fetched = 0;
         loop {
@@ -100,16 +132,19 @@ impl PageParts {
                 true => reader.before(&event).await?,
                 false => None,
             };
-            part.bytes += previous
-                .as_ref()
-                .map_or(0, |kv| kv.key.len() + kv.value.len());
-            let versions = event.kv.iter().chain(&previous);
-            part.memory_bytes += size_of::<Event>() + event.key.len();
-            part.memory_bytes += versions.map(|kv| kv.value.len()).sum::<usize>();
+            let previous_bytes = (previous.as_ref()).map_or(0, |kv| kv.key.len() + kv.value.len());
+            let value_bytes = event.kv.as_ref().map_or(0, |kv| kv.value.len());
+            let memory_bytes = EVENT_BYTES + event.key.len() + value_bytes + previous_bytes;
+            part.memory_bytes += memory_bytes;
+            part.bytes += match self.divided {
+                Some(_) => memory_bytes,
+                None => previous_bytes,
+            };
             part.events.push(etcd::event(event, previous));
             if part.events.len().is_multiple_of(EVENTS_PER_TURN) {
                 yield_now().await;
             }
+            self.read_on(reader).await?;
             let rest = self.rest.as_slice();
             let continues = rest.first().is_some_and(|next| next.revision == revision);
             // The fragments of a response end with the revision that they began in.
@@ -120,7 +155,8 @@ impl PageParts {
                 part.is_fragment = continues;
                 break;
             }
-            if part.bytes >= OVERSIZED_PAGES * page_bytes {
+            if part.bytes >= (OVERSIZED_PAGES * page_bytes).max(part.reserved_bytes + page_bytes) {
+                part.reserved_bytes = part.bytes;
                 return Ok(false);
             }
         }
@@ -131,7 +167,7 @@ impl PageParts {
 impl PagePart {
     /// Returns the events, and begins the next part.
     pub fn take(&mut self) -> Vec<Event> {
-        (self.bytes, self.memory_bytes) = (0, 0);
+        (self.bytes, self.reserved_bytes, self.memory_bytes) = (0, 0, 0);
         std::mem::take(&mut self.events)
     }
 }

@@ -11,16 +11,19 @@
 //! * Events of a watch are complete and ordered from its start. All of one revision are in one response, or in several
 //!   that are marked as fragments.
 
+mod admission;
 mod pages;
 
 use std::{collections::BTreeMap, pin::pin, sync::Arc};
 
 use tonic::Status;
 
+use self::admission::StreamAdmission;
 use super::{Frontend, ResponseMemory, errors, watch_events::page_bytes, watch_pace::WatchStreams};
 use crate::{
     api::{auth::Credentials, etcd, etcd::WatchRange},
     env::task::{Receiver, Sender, select, sleep, watch},
+    gateway::admission::{AdmittedRequest, Charge},
     machine::{AuthError, Caller, KeyRange, QueryError, Reader, Refusal, WatchSet},
     node::RequestError,
     proto::etcdserverpb::{
@@ -47,6 +50,8 @@ pub struct WatchSession {
     requires_leader: bool,
     responses: Sender<Result<WatchResponse, Status>>,
     memory: Option<Arc<dyn ResponseMemory>>,
+    /// `None` unless a client has opened the stream.
+    admitted: Option<StreamAdmission>,
     stopping: watch::Receiver<bool>,
 }
 
@@ -58,6 +63,7 @@ struct Watch {
     has_progress: bool,
     /// True if events were sent since the last progress.
     is_active: bool,
+    _memory: Option<Charge>,
 }
 
 /// The end of a stream: the client has gone, or was told the reason.
@@ -80,8 +86,14 @@ impl WatchSession {
         }
         let reader = frontend.gateway.event_reader(&caller);
         let reader = reader.map_err(errors::of_request)?;
+        let admitted = AdmittedRequest::current().map(StreamAdmission::new);
+        let mut cursors = WatchSet::new(reader.clone(), page_bytes()).with_parts();
+        if let Some(admitted) = admitted.clone() {
+            cursors = cursors.with_admission(move |read| admitted.catch_up(read));
+        }
         Ok(WatchSession {
-            cursors: WatchSet::new(reader.clone(), page_bytes()),
+            cursors,
+            admitted,
             frontend,
             reader,
             caller,
@@ -110,7 +122,17 @@ impl WatchSession {
     }
 
     /// Serves the stream until its client has gone. One that sends no more requests still receives events.
-    pub async fn run(mut self, mut requests: Receiver<WatchRequest>) {
+    pub async fn run(self, requests: Receiver<WatchRequest>) {
+        // Also within a step, which may hold events while it waits for memory.
+        let responses = self.responses.clone();
+        select! {
+            biased;
+            () = self.serve(requests) => {}
+            () = responses.closed() => {}
+        }
+    }
+
+    async fn serve(mut self, mut requests: Receiver<WatchRequest>) {
         let mut has_requests = true;
         let interval = self.frontend.progress_interval;
         let (mut stopping, gateway) = (self.stopping.clone(), self.frontend.gateway.clone());
@@ -134,7 +156,6 @@ impl WatchSession {
                         Ok(())
                     }
                 },
-                () = self.responses.closed() => return,
                 () = gateway.leader_absent_for(needs), if self.requires_leader => self.end(errors::no_leader()).await,
                 () = &mut progress_due => {
                     progress_due.set(sleep(interval));
@@ -178,6 +199,14 @@ impl WatchSession {
             let reason = errors::watch_denial(error);
             return self.refuse(&reason).await;
         }
+        let key_bytes = create.key.len() + create.range_end.len();
+        let memory = self
+            .admitted
+            .as_ref()
+            .map(|it| it.request.begin_watch(key_bytes));
+        let Ok(memory) = memory.transpose() else {
+            return self.refuse(etcd::TOO_MANY_REQUESTS).await;
+        };
         let id = match create.watch_id {
             0 => self.free_id(),
             id if self.watches.contains_key(&id) => {
@@ -197,6 +226,7 @@ impl WatchSession {
             has_fragments: create.fragment,
             has_progress: create.progress_notify,
             is_active: false,
+            _memory: memory,
         };
         self.send(WatchResponse {
             watch_id: id,
@@ -233,19 +263,33 @@ impl WatchSession {
     async fn deliver(&mut self) -> Step {
         while let Some((id, page)) = self.cursors.next_page() {
             match page {
-                Ok(page) => self.send_page(id, page).await?,
-                Err(QueryError::Refused(Refusal::BadRevision { compacted, .. })) => {
-                    self.watches.remove(&id);
-                    self.cancelled(id, compacted, "").await?;
+                Ok(page) => {
+                    let _memory = self.admitted.as_ref().and_then(|it| it.take_page(&page));
+                    self.send_page(id, page).await?;
                 }
-                Err(QueryError::Refused(Refusal::Auth(error))) => {
-                    self.watches.remove(&id);
-                    self.cancelled(id, 0, &errors::watch_denial(error)).await?;
-                }
-                Err(error) => return self.fail(error).await,
+                Err(error) => self.end_watch_for(id, error).await?,
             }
         }
         Ok(())
+    }
+
+    /// Ends a watch whose events cannot be read; the whole stream if this node is the cause.
+    async fn end_watch_for(&mut self, id: i64, error: QueryError) -> Step {
+        match error {
+            QueryError::Refused(Refusal::BadRevision { compacted, .. }) => {
+                self.end_watch(id, compacted, "").await
+            }
+            QueryError::Refused(Refusal::Auth(error)) => {
+                self.end_watch(id, 0, &errors::watch_denial(error)).await
+            }
+            error => self.fail(error).await,
+        }
+    }
+
+    async fn end_watch(&mut self, id: i64, compacted: Revision, reason: &str) -> Step {
+        self.cursors.remove(id);
+        self.watches.remove(&id);
+        self.cancelled(id, compacted, reason).await
     }
 
     /// Answers a request for progress. It remains unanswered while a watch begins in the future, as far as this node
@@ -339,6 +383,7 @@ impl WatchSession {
     }
 
     async fn send(&self, response: WatchResponse) -> Step {
+        self.admitted.as_ref().inspect(|it| it.queue(&response));
         let sent = self.responses.send(Ok(response)).await;
         sent.map_err(|_| StreamEnded)
     }

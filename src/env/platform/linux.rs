@@ -16,7 +16,7 @@ use rustix::{
     process::setpriority_process,
 };
 
-pub use self::proc::process_usage;
+pub use self::proc::{process_usage, resident_bytes};
 
 /// The advice for mapped memory that will be written completely, and then searched.
 pub const MAPPING_ADVICE: &[Advice] = &[Advice::LinuxHugepage, Advice::LinuxPopulateWrite];

@@ -29,6 +29,8 @@ pub(super) struct HealthFacts {
     pub absence: Duration,
     pub failure: Option<String>,
     pub disk: SpaceStatus,
+    /// The size of the files of all replicas, in bytes.
+    pub store_bytes: u64,
     pub members: Vec<MemberFacts>,
     pub shards: Vec<ShardFacts>,
     /// The members with each alarm; 0 stands for none in particular.
@@ -129,6 +131,7 @@ impl Gateway {
             uptime,
             silence: self.absence().max(SILENCE_MIN),
             absence: self.absence(),
+            store_bytes: status.shards.iter().map(|it| it.lsm.bytes()).sum(),
             members: members.collect(),
             shards: self.shard_facts(&status.shards),
             failure: status.failure,

@@ -10,6 +10,7 @@
 //! | `rules` | the pure function from facts to findings |
 //! | `replicas` | its rules about this node's replicas |
 //! | `process` | the facts and rules about certificates, backups and resources |
+//! | `load` | its rules about refusals, ceilings and the quota |
 //! | `report` | the result, and the merge of several |
 //!
 //! Every member already reports its free space to all others twice a second. So each node knows who is silent and who is full, and
@@ -26,6 +27,7 @@
 //! Left out: a write as a probe. It would change the log of a quiet cluster, and with shards its revision.
 
 mod facts;
+mod load;
 mod process;
 mod replicas;
 mod report;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::{FindingKind, HealthFinding, facts::HealthFacts, rules::FREE_SPACE};
+use crate::{Ceiling, admission::LoadFacts};
 
 /// The time before its end from which on a certificate is a finding, in seconds.
 const CERTIFICATE_NOTICE_S: u64 = 7 * DAY_S;
@@ -38,6 +39,12 @@ pub struct ProcessFacts {
     pub memory: ResourceUse,
     /// Its open files.
     pub files: ResourceUse,
+    /// The state of its admission.
+    pub load: LoadFacts,
+    /// Its ceilings.
+    pub ceilings: Vec<Ceiling>,
+    /// The size of the store from which on that is a finding, in bytes.
+    pub quota_bytes: Option<u64>,
     /// The path of the data directory, for remedies.
     pub data_dir: String,
 }
@@ -211,7 +218,7 @@ impl HealthFacts {
 }
 
 /// Returns true if more than so many percent of a limit are used.
-fn exceeds(used: u64, limit: u64, percent: u64) -> bool {
+pub(super) fn exceeds(used: u64, limit: u64, percent: u64) -> bool {
     u128::from(used) * 100 > u128::from(limit) * u128::from(percent)
 }
 

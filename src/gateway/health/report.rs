@@ -111,6 +111,12 @@ pub enum FindingKind {
     MemoryHigh,
     /// The process is near its limit of open files.
     OpenFilesHigh,
+    /// The node has refused requests, or closed connections, because of its load.
+    Overloaded,
+    /// A limit on what the cluster stores or serves is nearly reached.
+    NearCeiling,
+    /// The store is larger than its quota, which refuses nothing.
+    AboveQuota,
     /// A kind of a later release.
     #[serde(other)]
     Other,
@@ -154,7 +160,7 @@ impl FindingKind {
     ];
 
     /// The other kinds that a node finds by itself.
-    const WARNINGS: [FindingKind; 16] = [
+    const WARNINGS: [FindingKind; 19] = [
         Self::MemberSilent,
         Self::AtRisk,
         Self::NoSpace,
@@ -171,6 +177,9 @@ impl FindingKind {
         Self::EvenVoters,
         Self::MemoryHigh,
         Self::OpenFilesHigh,
+        Self::Overloaded,
+        Self::NearCeiling,
+        Self::AboveQuota,
     ];
 
     /// Returns the kinds that a node finds without asking others, each with every severity that it can have.

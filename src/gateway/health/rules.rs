@@ -35,6 +35,7 @@ impl HealthFacts {
     /// Returns the report.
     pub fn judge(&self) -> HealthReport {
         let mut findings = self.of_process();
+        findings.extend(self.of_load());
         let mut report = HealthReport {
             member: self.node.0,
             ..HealthReport::default()

@@ -39,6 +39,7 @@ fn five_nodes(down: &[u64]) -> HealthFacts {
         uptime: 2 * MINUTE,
         silence: Duration::from_secs(2),
         absence: Duration::from_secs(1),
+        store_bytes: 0,
         members: (1..=5).map(member).collect(),
         shards: vec![
             shard(0, 1, LeaderKnowledge::Present),
@@ -404,4 +405,32 @@ fn kinds_have_their_names_in_json_and_later_ones_are_read() {
     assert_eq!(format!("{NoLeader} {}", Severity::Ok), "no-leader ok");
     let later: FindingKind = serde_json::from_str("\"of-a-later-release\"").unwrap();
     assert_eq!(later, Other);
+}
+
+#[test]
+fn refusals_ceilings_and_the_quota_are_warnings() {
+    let mut facts = five_nodes(&[]);
+    let kinds =
+        |facts: &HealthFacts| Vec::from_iter(facts.judge().findings.iter().map(|it| it.kind));
+    facts.process.quota_bytes = Some(1 << 30);
+    facts.store_bytes = 1 << 30;
+    facts.process.load.waiting = 500;
+    facts.process.ceilings = vec![crate::Ceiling {
+        name: "leases",
+        unit: "leases",
+        used: 80,
+        limit: 100,
+        remedy: "revoke some",
+    }];
+    assert_eq!(kinds(&facts), []);
+    facts.store_bytes += 1;
+    facts.process.load.recently_refused = 1;
+    facts.process.ceilings[0].used += 1;
+    let expected = [
+        FindingKind::Overloaded,
+        FindingKind::NearCeiling,
+        FindingKind::AboveQuota,
+    ];
+    assert_eq!(kinds(&facts), expected);
+    assert_eq!(facts.judge().severity, Severity::Warning);
 }

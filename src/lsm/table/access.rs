@@ -84,6 +84,11 @@ pub(crate) struct ReadCounts {
 }
 
 impl ReadPools {
+    /// Shrinks the cache of blocks, or restores its size.
+    pub(crate) fn set_cache_small(&self, is_small: bool) {
+        self.cache.set_small(is_small);
+    }
+
     /// Creates empty pools of the sizes in these options.
     pub(crate) fn new(options: &Options) -> Self {
         ReadPools {

@@ -22,6 +22,9 @@ const ENTRY_BYTES: u64 = 96;
 /// One miss is remembered for so many blocks that fit into the cache.
 const BLOCKS_PER_MISS: usize = 4;
 
+/// The fraction of its size, as a divisor, that the cache keeps while memory is short.
+const SMALL_PART: u64 = 4;
+
 /// The use of the cache by a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Caching {
@@ -42,6 +45,8 @@ pub(crate) enum Caching {
 /// others need it.
 pub(super) struct BlockCache {
     blocks: Option<Cache<BlockKey, Block, ByBytes, Spread, Lifecycle>>,
+    /// The usual size in bytes.
+    bytes_max: u64,
     /// The hashes of recent misses, each in the one place that it selects (a doorkeeper; Einziger and others, "TinyLFU", 2017).
     misses: Box<[AtomicU64]>,
 }
@@ -75,6 +80,7 @@ impl BlockCache {
         };
         BlockCache {
             blocks: (bytes > 0).then(cache),
+            bytes_max: bytes as u64,
             misses: (0..capacity.div_ceil(BLOCKS_PER_MISS))
                 .map(|_| AtomicU64::new(0))
                 .collect(),
@@ -99,6 +105,13 @@ impl BlockCache {
     pub(super) fn insert(&self, key: BlockKey, block: &Block) {
         if let Some(blocks) = &self.blocks {
             blocks.insert(key, block.clone());
+        }
+    }
+
+    /// Shrinks the cache to a part of its size, or restores that.
+    pub(super) fn set_small(&self, is_small: bool) {
+        if let Some(blocks) = &self.blocks {
+            blocks.set_capacity(self.bytes_max / if is_small { SMALL_PART } else { 1 });
         }
     }
 

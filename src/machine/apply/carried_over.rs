@@ -35,6 +35,9 @@ const BOUNDS: Bounds = Bounds {
     page_bytes_max: 2 << 20,
     page_keys_max: 10_000,
     has_whole_ranges: false,
+    has_unlimited_deletions: false,
+    // The changes of a transaction get their places by key.
+    deletion_bytes_max: usize::MAX,
     kept_bytes_max: usize::MAX,
 };
 
@@ -172,12 +175,12 @@ impl Machine {
 
     async fn carried_txn(&mut self, txn: &Txn) -> Result<Outcome, MachineError> {
         self.leave_partial_snapshot().await?;
-        match self.plan(&BOUNDS, txn).await {
+        match self.writer.plan(self.db(), &self.state, &BOUNDS, txn).await {
             Ok(mut plan) => {
-                for (operation, change) in (0..).zip(plan.changes.values_mut()) {
-                    change.operation = operation;
+                for (operation, place) in (0..).zip(plan.writes.places_mut()) {
+                    *place = operation;
                 }
-                self.write(plan.changes, plan.reply.revision).await;
+                self.write(plan.writes, plan.reply.revision).await?;
                 Ok(Ok(plan.reply))
             }
             Err(Stop::Refused(refusal)) => Ok(Err(refusal)),

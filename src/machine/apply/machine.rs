@@ -153,7 +153,7 @@ impl Machine {
 
     /// Applies the entry at `at`, which must follow the last one (panics otherwise). An entry without
     /// data changes only the position. After an error, or if the future is dropped, nothing was applied:
-    /// nothing is visible before the last await. An entry with over a thousand changes may have written a part of
+    /// nothing is visible before the last await. An entry with many changes may have written a part of
     /// them by then, so no other entry may take its place.
     pub async fn apply(
         &mut self,

@@ -2,14 +2,15 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use bytes::Bytes;
+
 use crate::{
     AuthChange, Bounds, ClusterSettings, LeaseChange, Machine, MachineError, Members, Outcome,
     Refusal, Reply, Request, Txn,
     kv::{
-        cursor::TxnOverlay,
+        deletions::PlannedWrites,
         txn::{Stop, TxnPlan},
     },
-    lease::leases::deletions,
     permitted_version,
     raft::Membership,
     since,
@@ -53,7 +54,7 @@ impl Machine {
         let txn = txn.at_time(self.deadline_time());
         match self.plan(self.rules.bounds(), &txn).await {
             Ok(plan) => {
-                self.write(plan.changes, plan.reply.revision).await;
+                self.write(plan.writes, plan.reply.revision).await?;
                 Ok(Ok(plan.reply))
             }
             Err(Stop::Refused(refusal)) => Ok(Err(refusal)),
@@ -103,20 +104,63 @@ impl Machine {
 
     /// Evaluates a transaction at the latest revision.
     pub(crate) async fn plan(&self, bounds: &Bounds, txn: &Txn) -> Result<TxnPlan, Stop> {
-        self.writer.plan(self.db(), &self.state, bounds, txn).await
+        let bounds = Bounds {
+            deletion_bytes_max: self.deletion_bytes_max(),
+            ..*bounds
+        };
+        self.writer.plan(self.db(), &self.state, &bounds, txn).await
     }
 
-    /// Writes the changes of a transaction at `revision`, and lets readers see them.
-    pub(crate) async fn write(&mut self, changes: TxnOverlay, revision: Revision) {
-        self.writer
-            .write(
-                &self.storage,
-                &mut self.state,
-                &self.publisher,
-                changes,
-                revision,
-            )
-            .await;
+    /// Returns the memory for the keys that an entry deletes, in bytes. All machines of a node may apply such an entry at once.
+    fn deletion_bytes_max(&self) -> usize {
+        (self.rules.bounds().deletion_bytes_max).min(self.memory.events_bytes())
+    }
+
+    /// Plans the deletion of all keys of these leases.
+    pub(crate) async fn plan_lease_ends(&self, ids: &[i64]) -> Result<PlannedWrites, MachineError> {
+        let role = &self.state.role;
+        let mut writes = PlannedWrites::new(role.first_place(), self.deletion_bytes_max());
+        for id in ids.iter().filter(|_| role.has_keys()) {
+            (writes.end_lease(self.db().into(), *id, self.state.revision)).await?;
+        }
+        Ok(writes)
+    }
+
+    /// Writes the changes of an entry at `revision`, and lets readers see them. The entry may have changed only the revision of the
+    /// state so far.
+    pub(crate) async fn write(
+        &mut self,
+        writes: PlannedWrites,
+        revision: Revision,
+    ) -> Result<(), MachineError> {
+        let state_before = match writes.sliced.is_empty() {
+            true => Bytes::new(),
+            false => self.encode_state_before(),
+        };
+        self.write_after(state_before, writes, revision).await
+    }
+
+    /// Writes the changes of an entry that has found this encoded state.
+    pub(crate) async fn write_after(
+        &mut self,
+        state_before: Bytes,
+        writes: PlannedWrites,
+        revision: Revision,
+    ) -> Result<(), MachineError> {
+        let (db, state) = (self.storage.db(), &mut self.state);
+        let writes = (writes, state_before);
+        (self
+            .writer
+            .write(db, state, &self.publisher, writes, revision))
+        .await
+    }
+
+    /// Encodes the state with the revision that readers see. A data shard skips the revisions of others before it applies an entry.
+    pub(crate) fn encode_state_before(&mut self) -> Bytes {
+        let revision = std::mem::replace(&mut self.state.revision, self.publisher.revision());
+        let encoded = self.state.encode();
+        self.state.revision = revision;
+        encoded
     }
 
     /// Discards the history before `revision`. Readers are refused at once.
@@ -133,7 +177,8 @@ impl Machine {
 
     /// Creates a lease.
     fn grant_lease(&mut self, id: i64, ttl_s: u64) -> Outcome {
-        self.lessor.grant(&mut self.state.leases, id, ttl_s)?;
+        (self.lessor).grant(&mut self.state.leases, id, ttl_s, self.state.version)?;
+        self.publisher.show_leases(&self.state);
         Ok(self.nothing_done())
     }
 
@@ -150,16 +195,12 @@ impl Machine {
             return Ok(Err(Refusal::LeaseNotFound(id)));
         }
         self.leave_partial_snapshot().await?;
-        let db = self.db().into();
-        let first = self.state.role.first_place();
-        let changes = match self.state.role.has_keys() {
-            true => deletions(db, id, self.state.revision, first).await?,
-            false => TxnOverlay::new(),
-        };
+        let writes = self.plan_lease_ends(&[id]).await?;
         let mut reply = self.nothing_done();
-        reply.revision += u64::from(!changes.is_empty());
-        self.write(changes, reply.revision).await;
+        reply.revision += u64::from(writes.count() > 0);
+        self.write(writes, reply.revision).await?;
         self.lessor.end(&mut self.state.leases, id);
+        self.publisher.show_leases(&self.state);
         Ok(Ok(reply))
     }
 

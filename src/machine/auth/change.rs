@@ -138,6 +138,15 @@ impl fmt::Display for AuthChange {
 }
 
 impl AuthStore {
+    /// Returns the size of the users and roles, and the largest one, in bytes.
+    #[doc(hidden)]
+    pub fn size(&self) -> (usize, usize) {
+        (
+            self.bytes(),
+            rare::bound("the size of the users", BYTES_MAX, 400),
+        )
+    }
+
     /// Applies a change. Errors: it is refused, and nothing has changed.
     pub(crate) fn apply(&mut self, change: &AuthChange) -> Result<(), AuthError> {
         let mut changed = self.clone();
@@ -145,7 +154,8 @@ impl AuthStore {
             changed.changes += 1;
             changed.update_permitted();
         }
-        if changed.bytes() > rare::bound("the size of the users", BYTES_MAX, 400) {
+        let (bytes, bytes_max) = changed.size();
+        if bytes > bytes_max {
             return Err(AuthError::TooMany);
         }
         *self = changed;

@@ -16,7 +16,7 @@ use crate::{
     machine::{
         Command, Expiry, KeyRange, MachineError, Op, OpResult, Outcome, Refusal, Request, Txn,
         kv::{keyspace::Keyspace, txn::Stop},
-        lease::leases::attached_keys,
+        lease::attached_keys::AttachedKeys,
         read::reader::View,
         since,
     },
@@ -170,7 +170,8 @@ async fn check_attached(
     access: Access,
     lease: i64,
 ) -> Result<(), Stop> {
-    for key in attached_keys(db, lease, view.revision).await? {
+    let mut keys = AttachedKeys::new(db, lease, view.revision);
+    while let Some(key) = keys.next().await? {
         user.check(access, &KeyRange::single(key))?;
     }
     Ok(())

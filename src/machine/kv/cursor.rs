@@ -10,15 +10,20 @@ use std::{
 use bytes::Bytes;
 
 use super::{
+    deletions::DeletedRanges,
     keyspace::{Keyspace, ShardEngine, StoredRange},
     mvcc::{decode_part, stored_key, stored_range, user_key},
 };
 use crate::{
     KeyRange, KeyValue, MachineError, RangeEnd,
+    env::task::yield_now,
     lsm::{ValuePart, VersionedValue},
     read::hot_ranges::HotRange,
     types::Revision,
 };
+
+/// The number of stored keys after which a cursor that passes deleted ones lets other tasks run.
+const READS_PER_TURN: u64 = 1_024;
 
 /// The changes of a transaction so far, by key.
 pub(crate) type TxnOverlay = BTreeMap<Bytes, Change>;
@@ -34,6 +39,17 @@ pub(crate) struct Change {
     pub lease_before: i64,
 }
 
+impl Change {
+    /// Returns the deletion of a key that was attached to this lease.
+    pub fn deletion(operation: u32, lease_before: i64) -> Change {
+        Change {
+            operation,
+            to: None,
+            lease_before,
+        }
+    }
+}
+
 /// The keys of a range that exist, ascending.
 pub(crate) struct Cursor<'a> {
     /// The rest of the stored keys.
@@ -44,6 +60,8 @@ pub(crate) struct Cursor<'a> {
     /// The next stored key, once it was looked for.
     head: Option<(Bytes, VersionedValue)>,
     overlay: Option<Peekable<btree_map::Range<'a, Bytes, Change>>>,
+    /// The ranges whose stored keys the transaction has deleted beside those in the overlay; `None` if there are none.
+    deleted: Option<&'a DeletedRanges>,
     /// The number of stored keys that were read.
     reads: u64,
 }
@@ -81,6 +99,7 @@ impl<'a> Cursor<'a> {
             part,
             head: None,
             overlay: own(overlay, keys),
+            deleted: None,
             reads: 0,
         };
         if keys.end == RangeEnd::Single {
@@ -111,6 +130,14 @@ impl<'a> Cursor<'a> {
         }
     }
 
+    /// Leaves out the stored keys of these ranges.
+    pub fn without(self, deleted: &'a DeletedRanges) -> Self {
+        Cursor {
+            deleted: Some(deleted).filter(|it| !it.is_empty()),
+            ..self
+        }
+    }
+
     /// The number of tombstones and old versions that were passed.
     pub fn hidden(&self) -> u64 {
         self.stored.as_ref().map_or(0, StoredRange::hidden)
@@ -131,8 +158,9 @@ impl<'a> Cursor<'a> {
     /// Passes at least one key and at most `keys_max`, and returns their number; 0 at the end. Only further calls of this may
     /// follow.
     pub async fn skip(&mut self, keys_max: u64) -> Result<u64, MachineError> {
-        let is_plain =
-            self.head.is_none() && self.overlay.as_mut().and_then(Peekable::peek).is_none();
+        let is_plain = self.head.is_none()
+            && self.deleted.is_none()
+            && self.overlay.as_mut().and_then(Peekable::peek).is_none();
         match self.stored.as_mut().filter(|_| is_plain) {
             Some(range) => {
                 let keys = range.skip(keys_max).await?;
@@ -159,6 +187,15 @@ impl<'a> Cursor<'a> {
                 (None, Some(_)) => Ordering::Greater,
                 (Some((stored, _)), Some((own, _))) => stored.cmp(own),
             };
+            if let (Some((key, _)), Some(deleted)) = (&self.head, self.deleted)
+                && deleted.contains(key)
+            {
+                self.head = None;
+                if self.reads.is_multiple_of(READS_PER_TURN) {
+                    yield_now().await;
+                }
+                continue;
+            }
             if order == Ordering::Less {
                 let hit = |(key, found)| Hit::Stored(key, found, self.part);
                 return Ok(self.head.take().map(hit));

@@ -21,12 +21,13 @@
 //! # Long work
 //!
 //! Scans, large deletions and catch-ups work in slices of a fraction of a millisecond (`scan_turns`, `write_batch`), so
-//! that they delay neither Raft nor short requests on the same thread.
+//! that they delay neither Raft nor short requests on the same thread. The keys of a large deletion are never all in memory
+//! (`deletions`, `sliced_deletions`).
 //!
 //! # Invariants
 //!
-//! * Between entries, all versions in the engine are at most at the machine's revision. A reader's revision is at
-//!   most the machine's, and all versions up to it are there.
+//! * A reader's revision is at most the machine's, and all versions up to it are there. Later ones are a part of the changes
+//!   that the next committed entries make.
 //! * A key's versions count 1, 2, 3, … from its creation, and its create revision is that of the first.
 //!
 //! # Left out
@@ -37,6 +38,7 @@
 
 mod compare;
 pub(crate) mod cursor;
+pub(crate) mod deletions;
 mod kept_values;
 pub(crate) mod keyspace;
 pub(crate) mod latest_keys;
@@ -46,6 +48,7 @@ pub(crate) mod prefetch;
 pub(crate) mod scan_turns;
 pub(crate) mod selection;
 pub(crate) mod sequence;
+mod sliced_deletions;
 pub(crate) mod txn;
 pub(crate) mod txn_reads;
 pub(crate) mod write_batch;

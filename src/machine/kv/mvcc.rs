@@ -42,8 +42,8 @@ pub(crate) const REVISION_INDEX: u8 = b'z';
 const ATTACHED: u8 = b'a';
 /// The format of values.
 const RECORD_FORMAT: u8 = 2;
-/// The size from which on a value takes a good part of its block, in bytes.
-const DETACHED_BYTES: usize = 2 << 10;
+/// The size from which on a value takes nearly all of its block, in bytes.
+const DETACHED_BYTES: usize = 32 << 10;
 
 // The head of a stored value has all but the user's value: the format, three numbers of 64 bits, and one of 32.
 const _: () = assert!(1 + 3 * VARINT_BYTES_MAX + 5 <= VALUE_HEAD_BYTES);

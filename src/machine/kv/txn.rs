@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::{
     compare::holds,
     cursor::{Change, Cursor, TxnOverlay},
+    deletions::{DeletionScope, PlannedWrites},
     kept_values::KeptBytes,
     keyspace::Keyspace,
     latest_keys::LatestKeys,
@@ -27,7 +28,7 @@ use crate::{
 /// The result of a transaction before it is written.
 pub(crate) struct TxnPlan {
     /// The keys that change, all at the reply's revision. None: the revision stays as it was.
-    pub changes: TxnOverlay,
+    pub writes: PlannedWrites,
     /// The answer.
     pub reply: Reply,
 }
@@ -82,7 +83,8 @@ pub(crate) async fn plan(
         view,
         bounds,
         leases,
-        overlay: TxnOverlay::new(),
+        writes: PlannedWrites::new(0, bounds.deletion_bytes_max),
+        puts: 0,
         reply_bytes: 0,
         kept: KeptBytes::default(),
         reads: 0,
@@ -96,7 +98,7 @@ pub(crate) async fn plan(
         results,
     };
     Ok(TxnPlan {
-        changes: run.overlay,
+        writes: run.writes,
         reply,
     })
 }
@@ -107,6 +109,9 @@ const SMALL_REPLY_BYTES: usize = 256 << 10;
 /// The number of conditions and operations after which other tasks run.
 const SLICE_STEPS: usize = 512;
 
+/// The number of changes that the revision index can tell apart within a revision.
+const PLACES_MAX: u64 = u32::MAX as u64;
+
 /// A transaction under way.
 struct TxnRun<'a> {
     db: Keyspace<'a>,
@@ -114,7 +119,9 @@ struct TxnRun<'a> {
     view: View,
     bounds: &'a Bounds,
     leases: &'a Leases,
-    overlay: TxnOverlay,
+    writes: PlannedWrites,
+    /// The number of puts so far.
+    puts: u64,
     /// The size of the results so far, in bytes.
     reply_bytes: usize,
     kept: KeptBytes,
@@ -133,7 +140,7 @@ impl TxnRun<'_> {
 
     /// The store's revision if the transaction ended here.
     fn revision_after(&self) -> Revision {
-        self.view.revision + u64::from(!self.overlay.is_empty())
+        self.view.revision + u64::from(self.writes.count() > 0)
     }
 
     /// The key as the last entry left it.
@@ -275,47 +282,52 @@ impl TxnRun<'_> {
             .kept
             .value_of_put(value, previous.as_ref(), self.bounds)?;
         let kv = mvcc::next_version(key, previous.as_ref(), self.revision_next(), lease, value);
-        self.change(key.clone(), Some(kv), lease_before)?;
+        self.puts += 1;
+        self.check_changes(1)?;
+        self.writes.add(key.clone(), |operation| Change {
+            operation,
+            to: Some(kv),
+            lease_before,
+        });
         let previous = previous.filter(|_| want_previous);
         previous.iter().try_for_each(|kv| self.answer(kv))?;
         Ok(OpResult::Put(previous))
     }
 
     async fn delete(&mut self, keys: &KeyRange, want_previous: bool) -> Result<OpResult, Stop> {
-        let (mut deleted, mut previous) = (Vec::new(), Vec::new());
-        let part = mvcc::part(want_previous);
-        let mut cursor = Cursor::new(self.db, &self.overlay, keys, self.view.revision, part);
-        let room = self.bounds.changes_max - self.overlay.len();
+        let deleted_keys = DeletionScope::Range(keys.clone());
+        let map = match self.db {
+            Keyspace::Own(_) => None,
+            Keyspace::Shards(_) => self.view.map.as_ref(),
+        };
+        let mut deletion = self.writes.begin_deletion(&deleted_keys, map);
+        let (overlay, part) = (&self.writes.changes, mvcc::part(want_previous));
+        let cursor = Cursor::new(self.db, overlay, keys, self.view.revision, part);
+        let mut cursor = cursor.without(&self.writes.deleted);
+        let mut previous = Vec::new();
         let mut reply_bytes = self.reply_bytes;
         while let Some(hit) = cursor.next().await? {
-            if deleted.len() == room {
-                return Err(self.too_many().into());
-            }
+            self.check_changes(deletion.count + 1)?;
             let kv = hit.decode()?;
-            deleted.push((kv.key.clone(), kv.lease));
+            deletion.add(&kv.key, kv.lease);
             if self.slices.ends_with(kv.value.len()) {
                 self.slices.next().await;
             }
             if want_previous {
                 reply_bytes += answer_bytes(&kv);
                 self.fits(reply_bytes)?;
-                previous.push(kv);
+                previous.push(mvcc::detach(kv));
             }
         }
-        let reads = cursor.reads();
+        let deleted = deletion.count;
+        let reads = match self.bounds.has_unlimited_deletions {
+            true => cursor.reads() - deleted,
+            false => cursor.reads(),
+        };
+        self.writes.end_deletion(deleted_keys, deletion);
         self.reply_bytes = reply_bytes;
         self.read(reads)?;
-        let count = deleted.len() as u64;
-        for (key, lease) in deleted {
-            self.change(key, None, lease)?;
-            if self.slices.ends_with(0) {
-                self.slices.next().await;
-            }
-        }
-        Ok(OpResult::Delete {
-            deleted: count,
-            previous,
-        })
+        Ok(OpResult::Delete { deleted, previous })
     }
 
     async fn range(
@@ -323,17 +335,18 @@ impl TxnRun<'_> {
         query: &Query,
         selection: Option<&Selection>,
     ) -> Result<OpResult, Stop> {
-        let now = TxnOverlay::new();
-        let (overlay, at) = match query.revision {
-            0 => (&self.overlay, self.view.revision),
+        let nothing = PlannedWrites::default();
+        let (writes, at) = match query.revision {
+            0 => (&self.writes, self.view.revision),
             // A revision of the past does not know what is being written.
             asked => (
-                &now,
+                &nothing,
                 readable(asked, self.view.compacted, self.view.revision)?,
             ),
         };
         let part = part_of(query, selection);
-        let mut cursor = Cursor::new(self.db, overlay, &query.keys, at, part);
+        let cursor = Cursor::new(self.db, &writes.changes, &query.keys, at, part);
+        let mut cursor = cursor.without(&writes.deleted);
         let slices = &mut self.slices;
         let (bytes_max, reads_max) = (
             self.bounds.reply_bytes_max,
@@ -373,29 +386,19 @@ impl TxnRun<'_> {
         }
     }
 
-    fn change(
-        &mut self,
-        key: Bytes,
-        to: Option<KeyValue>,
-        lease_before: i64,
-    ) -> Result<(), Refusal> {
-        if self.overlay.len() == self.bounds.changes_max {
-            return Err(self.too_many());
-        }
-        let operation = self.overlay.len() as u32;
-        let change = Change {
-            operation,
-            to,
-            lease_before,
+    /// Errors: the transaction may not change so many further keys.
+    fn check_changes(&self, further: u64) -> Result<(), Refusal> {
+        let all = self.writes.count() + further;
+        let counted = match self.bounds.has_unlimited_deletions {
+            true => self.puts,
+            false => all,
         };
-        self.overlay.insert(key, change);
-        Ok(())
-    }
-
-    fn too_many(&self) -> Refusal {
-        Refusal::TooManyChanges {
-            keys_max: self.bounds.changes_max as u64,
-        }
+        let keys_max = match self.bounds.changes_max as u64 {
+            keys_max if counted > keys_max => keys_max,
+            _ if all > PLACES_MAX => PLACES_MAX,
+            _ => return Ok(()),
+        };
+        Err(Refusal::TooManyChanges { keys_max })
     }
 
     /// Makes room for `kv` in the answer.

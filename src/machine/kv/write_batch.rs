@@ -4,14 +4,16 @@ use bytes::Bytes;
 
 use super::{
     cursor::{Change, TxnOverlay},
+    deletions::PlannedWrites,
     latest_keys::LatestKeys,
     mvcc,
     scan_turns::Slices,
     sequence::SEQUENCE_WRITES_MAX,
+    sliced_deletions,
     txn::{Stop, TxnPlan, plan},
 };
 use crate::{
-    Bounds, KeyValue, SEPARATE_VALUE_BYTES, Txn,
+    Bounds, KeyRange, KeyValue, MachineError, SEPARATE_VALUE_BYTES, Txn,
     env::{
         rare,
         task::{spawn, yield_now},
@@ -19,7 +21,6 @@ use crate::{
     lsm::Db,
     read::{publisher::ViewPublisher, reader::View},
     state::State,
-    storage::engine::MachineStorage,
     types::Revision,
 };
 
@@ -92,34 +93,42 @@ impl KeyWriter {
 
     /// Writes the changes as versions at `revision`, their leases, and their order into the revision index. Then lets readers
     /// see them: all or none. Many changes are written in slices, which stay invisible because every read names a revision.
+    /// Sliced deletions need the encoded state from before the entry. After an error a part of them may be written.
     pub async fn write(
         &mut self,
-        storage: &MachineStorage,
+        db: &Db,
         state: &mut State,
         publisher: &ViewPublisher,
-        changes: TxnOverlay,
+        (writes, state_before): (PlannedWrites, Bytes),
         revision: Revision,
-    ) {
-        if changes.is_empty() {
-            return;
+    ) -> Result<(), MachineError> {
+        if writes.count() == 0 {
+            return Ok(());
         }
         let slice = rare::bound("the changes of a turn", SLICE_CHANGES, 2);
         if self.unyielded >= SLICE_CHANGES {
             self.unyielded = 0;
             yield_now().await;
         }
-        for (number, (key, change)) in changes.iter().enumerate() {
+        for (number, (key, change)) in writes.changes.iter().enumerate() {
             if number > 0 && number.is_multiple_of(slice) {
                 yield_now().await;
             }
-            put_change(storage.db(), key, change, revision, self.source);
-            put_place(storage.db(), key, change, revision);
+            put_change(db, key, change, revision, self.source);
+            put_place(db, key, change, revision);
         }
+        let mut spans = Vec::new();
+        if !writes.sliced.is_empty() {
+            let sliced = sliced_deletions::write(db, &writes, revision, &state_before);
+            spans = Box::pin(sliced).await?;
+        }
+        let changes = writes.changes;
         self.unyielded += changes.len();
-        self.show(state, publisher, &changes, revision);
+        self.show(state, publisher, &changes, &spans, revision);
         if changes.len() > slice {
             spawn(drop_in_slices(changes));
         }
+        Ok(())
     }
 
     /// Writes the steps of a sequence, each at the next revision, and lets readers see them. `count` is the number of steps
@@ -144,21 +153,27 @@ impl KeyWriter {
                 put_change(db, key, change, revision, self.source);
                 put_place(db, key, change, revision);
             }
-            self.show(state, publisher, changes, revision);
+            self.show(state, publisher, changes, &[], revision);
         }
     }
 
-    /// Lets readers and watches see a revision whose changes are in the engine.
+    /// Lets readers and watches see a revision whose changes are in the engine. The `spans` have its sliced deletions.
     fn show(
         &mut self,
         state: &mut State,
         publisher: &ViewPublisher,
         changes: &TxnOverlay,
+        spans: &[KeyRange],
         revision: Revision,
     ) {
         let entry_bytes = std::mem::take(&mut self.entry_bytes);
-        publisher.recent().add(changes, revision, entry_bytes);
-        self.latest.update(changes);
+        if spans.is_empty() {
+            publisher.recent().add(changes, revision, entry_bytes);
+            self.latest.update(changes);
+        } else {
+            publisher.recent().pass(changes, spans, revision);
+            self.latest.clear();
+        }
         state.revision = revision;
         publisher.update(|view| view.revision = revision);
         if state.leases.has_deadlines() {

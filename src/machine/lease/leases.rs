@@ -11,28 +11,25 @@
 //!
 //! The keys of a lease are in a keyspace of their own (`mvcc`), whose versions change with those of the keys.
 
-use std::collections::BTreeMap;
-
-use bytes::Bytes;
+use std::{collections::BTreeMap, sync::atomic::Ordering};
 
 use super::deadlines::RESERVED_LEASES;
 use crate::{
-    Access, KeyRange, MachineError, QueryError, Refusal,
-    auth::check_lease,
+    Reader, Refusal,
     codec::{DecodeError, Decoder, put_varint},
     env::rare,
-    kv::{
-        cursor::{Change, TxnOverlay},
-        keyspace::Keyspace,
-        mvcc,
-        scan_turns::Slices,
-    },
-    lsm::ValuePart,
-    types::Revision,
+    since,
 };
 
-/// The most leases that exist at a time. All replicas must agree on it.
-const LEASES_MAX: usize = 1 << 18;
+/// Returns the most leases that exist at a time in a cluster of this version. All replicas must agree on it. All of them fit into the
+/// entry that reconciles a shard.
+fn leases_max(version: u32) -> usize {
+    let usual = match version {
+        since::MANY_LEASES.. => 1 << 21,
+        _ => 1 << 18,
+    };
+    rare::bound("leases", usual, 2)
+}
 
 /// A lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +66,11 @@ impl Leases {
     /// Returns true if a key may ever have had a lease or a deadline.
     pub fn were_used(&self) -> bool {
         self.granted > 0 || self.has_deadlines
+    }
+
+    /// Returns the number of leases.
+    pub fn count(&self) -> usize {
+        self.by_id.len()
     }
 
     /// Returns true if the lease exists.
@@ -112,11 +114,11 @@ impl Leases {
         }
     }
 
-    fn grant(&mut self, id: i64, ttl_s: u64) -> Result<GrantedLease, Refusal> {
+    fn grant(&mut self, id: i64, ttl_s: u64, version: u32) -> Result<GrantedLease, Refusal> {
         if self.contains(id) || self.is_reserved(id) {
             return Err(Refusal::LeaseExists(id));
         }
-        let leases_max = rare::bound("leases", LEASES_MAX, 2);
+        let leases_max = leases_max(version);
         if self.by_id.len() >= leases_max {
             return Err(Refusal::TooManyLeases {
                 leases_max: leases_max as u64,
@@ -140,7 +142,8 @@ impl Leases {
 
     /// Adds a lease that another store has granted.
     pub fn import(&mut self, id: i64, lease: GrantedLease) -> Result<(), Refusal> {
-        self.grant(id, lease.ttl_s)?;
+        // An import begins at the first cluster version.
+        self.grant(id, lease.ttl_s, 1)?;
         self.by_id.insert(id, lease);
         Ok(())
     }
@@ -207,9 +210,15 @@ impl Lessor {
         std::mem::take(&mut self.changes)
     }
 
-    /// Creates a lease. Errors: the id is taken, or there are too many leases.
-    pub fn grant(&mut self, leases: &mut Leases, id: i64, ttl_s: u64) -> Result<(), Refusal> {
-        let lease = leases.grant(id, ttl_s)?;
+    /// Creates a lease in a cluster of this version. Errors: the id is taken, or there are too many leases.
+    pub fn grant(
+        &mut self,
+        leases: &mut Leases,
+        id: i64,
+        ttl_s: u64,
+        version: u32,
+    ) -> Result<(), Refusal> {
+        let lease = leases.grant(id, ttl_s, version)?;
         self.changes.push(LeaseChange::Set(id, lease));
         Ok(())
     }
@@ -231,62 +240,14 @@ impl Lessor {
     }
 }
 
-/// Returns the deletions of all keys of a lease, at the places from `first` on.
-pub(crate) async fn deletions(
-    db: Keyspace<'_>,
-    id: i64,
-    at: Revision,
-    first: u32,
-) -> Result<TxnOverlay, MachineError> {
-    let (mut changes, mut slices) = (TxnOverlay::new(), Slices::default());
-    for key in attached_keys(db, id, at).await? {
-        let operation = first + changes.len() as u32;
-        let (to, lease_before) = (None, id);
-        let change = Change {
-            operation,
-            to,
-            lease_before,
-        };
-        changes.insert(key, change);
-        if slices.ends_with(0) {
-            slices.next().await;
-        }
-    }
-    Ok(changes)
-}
-
-/// Returns the keys of a lease at a revision, ascending.
-pub(crate) async fn attached_keys(
-    db: Keyspace<'_>,
-    id: i64,
-    at: Revision,
-) -> Result<Vec<Bytes>, MachineError> {
-    let (start, end) = mvcc::attached_range(id);
-    let mut range = db.range([&start, &end], at, ValuePart::Whole);
-    let (mut keys, mut slices) = (Vec::new(), Slices::default());
-    while let Some((stored, _)) = range.next().await? {
-        keys.push(stored.slice(start.len()..));
-        if slices.ends_with(0) {
-            slices.next().await;
-        }
-    }
-    Ok(keys)
-}
-
-impl crate::Reader {
-    /// Returns the keys of a lease, ascending. Errors: the caller does not have this access to all of them.
-    pub async fn lease_keys(&self, id: i64, access: Access) -> Result<Vec<Bytes>, QueryError> {
-        loop {
-            let view = self.steady().await;
-            let at = view.revision;
-            let view = self.gather(view, &KeyRange::all(), at).await;
-            let db = view.keyspace(&self.db);
-            let checked = check_lease(db, &view, &self.caller, access, id).await;
-            let keys = attached_keys(db, id, view.revision).await;
-            if self.is_valid(&view, view.revision) {
-                checked?;
-                return Ok(keys?);
-            }
-        }
+#[doc(hidden)]
+impl Reader {
+    /// Returns the number of leases, and the most that the cluster version permits.
+    pub fn lease_count(&self) -> (usize, usize) {
+        let version = self.view.borrow().version;
+        (
+            self.caches.leases.load(Ordering::Relaxed),
+            leases_max(version),
+        )
     }
 }

@@ -1,11 +1,11 @@
 //! The side of the machine that readers and watches observe.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 
 use super::reader::{ReadCaches, View};
 use crate::{
     Bounds, Reader, env::task::watch, kv::scan_turns::ScanTurns, lease::deadlines::DeadlineBoard,
-    lsm::Db, sharding::LocalShards, state::State, watch::events::RecentEvents,
+    lsm::Db, sharding::LocalShards, state::State, types::Revision, watch::events::RecentEvents,
 };
 
 /// Shows the applied state to the readers of a machine. They share its recent events and its caches.
@@ -22,11 +22,13 @@ impl ViewPublisher {
     /// Shows a state. The recent events have this much memory, and so has each of the large caches.
     pub fn new(state: &State, events_bytes: usize) -> Self {
         let (view, _) = watch::channel(View::of(state));
-        ViewPublisher {
+        let publisher = ViewPublisher {
             view,
             recent: RecentEvents::new(events_bytes),
             caches: Arc::new(ReadCaches::new(events_bytes)),
-        }
+        };
+        publisher.show_leases(state);
+        publisher
     }
 
     /// Returns a reader of an engine that follows this view.
@@ -58,6 +60,11 @@ impl ViewPublisher {
         &self.caches.deadlines
     }
 
+    /// Returns the revision that readers see.
+    pub fn revision(&self) -> Revision {
+        self.view.borrow().revision
+    }
+
     /// Changes the view, and wakes the readers that wait for it.
     pub fn update(&self, change: impl FnOnce(&mut View)) {
         self.view.send_modify(change);
@@ -70,6 +77,11 @@ impl ViewPublisher {
         self.recent.wake_watches();
     }
 
+    /// Shows the number of leases in a state.
+    pub fn show_leases(&self, state: &State) {
+        (self.caches.leases).store(state.leases.count(), Ordering::Relaxed);
+    }
+
     /// Shows the state of a snapshot in the place of the present one.
     pub fn replace(&self, state: &State) {
         self.view.send_modify(|view| {
@@ -80,6 +92,7 @@ impl ViewPublisher {
         });
         self.recent.wake_watches();
         self.caches.deadlines.reset(state.log_time_ms);
+        self.show_leases(state);
         self.forget_summaries();
     }
 

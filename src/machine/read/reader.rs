@@ -1,6 +1,9 @@
 //! Reading while entries are applied.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::AtomicUsize},
+};
 
 use super::{count_cache::CountCache, hot_ranges::HotRanges, range_summaries::RangeSummaries};
 use crate::{
@@ -42,6 +45,8 @@ pub(crate) struct ReadCaches {
     pub(super) hot: HotRanges,
     pub history: HistoryCache,
     pub deadlines: DeadlineBoard,
+    /// The number of leases.
+    pub leases: AtomicUsize,
 }
 
 impl ReadCaches {
@@ -53,6 +58,7 @@ impl ReadCaches {
             hot: HotRanges::new(history_bytes),
             history: HistoryCache::new(history_bytes),
             deadlines: DeadlineBoard::default(),
+            leases: 0.into(),
         }
     }
 

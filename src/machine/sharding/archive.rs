@@ -15,7 +15,7 @@ use bytes::Bytes;
 
 use super::{SHARD_COMMAND, command::flag};
 use crate::{
-    ChangeEvent, KeyRange, QueryError, Reader,
+    ChangeEvent, ChangePlace, KeyRange, QueryError, Reader,
     codec::{DecodeError, Decoder, put_bytes, put_varint},
     command::{kv, put_kv},
     env::rare,
@@ -113,7 +113,8 @@ impl Reader {
         let Some(revisions) = revisions else {
             return Ok(false);
         };
-        let (mut read, end) = (revisions[0], revisions[entries.len()]);
+        let mut unread = ChangePlace::first_of(revisions[0] + 1);
+        let end = revisions[entries.len()];
         let (mut changes, mut bytes) = (VecDeque::<ChangeEvent>::new(), 0);
         for (place, &through) in revisions[1..].iter().enumerate() {
             let mut out = ARCHIVED.to_vec();
@@ -123,15 +124,12 @@ impl Reader {
                 if let Some(change) = changes.front().filter(|it| it.revision <= through) {
                     put_change(&mut out, change);
                     changes.pop_front();
-                } else if read >= through {
+                } else if unread.revision > through {
                     break;
                 } else {
                     self.resolves(through).await;
-                    match self
-                        .events_through(&KeyRange::all(), read + 1, end, PAGE_BYTES)
-                        .await
-                    {
-                        Ok(page) => (changes, read) = (page.events.into(), page.through),
+                    match (self.watch_page(&KeyRange::all(), unread, end, PAGE_BYTES)).await {
+                        Ok(page) => (unread, changes) = (page.end(), page.events.into()),
                         Err(QueryError::Refused(_)) => return Ok(false),
                         Err(error) => return Err(error),
                     }

@@ -195,13 +195,12 @@ impl Machine {
                 _ => 1,
             };
         }
-        for change in planned.changes.values_mut() {
-            let begun = firsts.partition_point(|(own, _)| *own <= change.operation);
+        for operation in planned.writes.places_mut() {
+            let begun = firsts.partition_point(|(own, _)| own <= operation);
             if let Some((own, place)) = firsts[..begun].last() {
-                change.operation = change.operation - own + place;
+                *operation = *operation - own + place;
             }
         }
-        self.write(planned.changes, planned.reply.revision).await;
-        Ok(())
+        Ok(self.write(planned.writes, planned.reply.revision).await?)
     }
 }

@@ -176,8 +176,10 @@ fn place(input: &mut Decoder) -> Result<u64, DecodeError> {
 
 /// The writes of a transaction, as they are being divided among the shards. A deletion stays a range.
 pub(super) struct DecisionBuilder {
-    /// The shard of each change, by its place.
-    owners: std::vec::IntoIter<ShardId>,
+    /// The place and the shard of each change that is in memory, ascending.
+    owners: std::vec::IntoIter<(u32, ShardId)>,
+    /// The number of keys in each shard for the other deletions, by their first places.
+    sliced: BTreeMap<u64, BTreeMap<ShardId, u64>>,
     /// The place of the next change.
     place: u64,
     parts: BTreeMap<ShardId, ShardWrites>,
@@ -192,15 +194,19 @@ impl DecisionBuilder {
     /// Divides the writes among the shards.
     pub async fn of(txn: &Txn, planned: &TxnPlan, map: &SlotMap, shares_deletions: bool) -> Self {
         let mut slices = Slices::default();
-        let mut owners = vec![ShardId(0); planned.changes.len()];
-        for (key, change) in &planned.changes {
-            owners[change.operation as usize] = map.shard_of(key);
+        let writes = &planned.writes;
+        let mut owners = Vec::with_capacity(writes.changes.len());
+        for (key, change) in &writes.changes {
+            owners.push((change.operation, map.shard_of(key)));
             if slices.ends_with(key.len()) {
                 slices.next().await;
             }
         }
+        owners.sort_unstable();
+        let sliced = writes.sliced.iter();
         let mut all = DecisionBuilder {
             owners: owners.into_iter(),
+            sliced: (sliced.map(|it| (it.operation.into(), it.by_shard.clone()))).collect(),
             place: 0,
             parts: BTreeMap::new(),
             deletions: shares_deletions.then(Vec::new),
@@ -250,10 +256,13 @@ impl DecisionBuilder {
 
     /// Gives an operation to each shard that has some of its changes.
     fn add(&mut self, op: &Op, changes: usize) {
-        let mut counts = BTreeMap::<ShardId, u64>::new();
-        for shard in self.owners.by_ref().take(changes) {
-            *counts.entry(shard).or_default() += 1;
-        }
+        let counts = self.sliced.remove(&self.place).unwrap_or_else(|| {
+            let mut counts = BTreeMap::new();
+            for (_, shard) in self.owners.by_ref().take(changes) {
+                *counts.entry(shard).or_default() += 1;
+            }
+            counts
+        });
         let mut places = Vec::with_capacity(counts.len());
         for (shard, count) in counts {
             places.push((shard, self.place));

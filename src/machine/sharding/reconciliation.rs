@@ -19,8 +19,7 @@ use super::{ShardRole, SlotMap, command::flag, system::IS_BEING_SPLIT};
 use crate::{
     ClusterSettings, Machine, MachineError,
     codec::{DecodeError, Decoder, put_varint},
-    kv::cursor::TxnOverlay,
-    lease::leases::{Leases, deletions},
+    lease::leases::Leases,
     state::State,
     types::{NodeId, ShardId},
 };
@@ -113,6 +112,7 @@ impl Machine {
         if !common.map.history().any(|map| map == own) {
             return Ok(false);
         }
+        let state_before = self.encode_state_before();
         self.raise_version(common.version)?;
         if common.map.previous().is_some() {
             self.take_map(common.map);
@@ -123,17 +123,14 @@ impl Machine {
         }
         self.leave_partial_snapshot().await?;
         let before = self.state.revision;
-        let mut changes = TxnOverlay::new();
-        let ended = self.state.leases.ids();
-        for id in ended.filter(|id| !common.leases.contains(*id)) {
-            let place = self.state.role.first_place() + changes.len() as u32;
-            changes.extend(deletions(self.db().into(), id, before, place).await?);
-        }
+        let known = self.state.leases.ids();
+        let ended = Vec::from_iter(known.filter(|id| !common.leases.contains(*id)));
+        let writes = self.plan_lease_ends(&ended).await?;
         // The keys that have deadlines here keep them.
         common.leases.has_deadlines |= self.state.leases.has_deadlines;
         // The merged events of a node lack the earlier revisions then, so its watches read the history, and find it compacted.
         self.publisher.recent().reset(before);
-        self.write(changes, before + 1).await;
+        self.write_after(state_before, writes, before + 1).await?;
         self.state.revision = before + 1;
         self.state.leases = common.leases;
         self.lessor.replace(&self.state.leases);

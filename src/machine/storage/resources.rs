@@ -34,6 +34,11 @@ impl MachineResources {
         self.engine.databases()
     }
 
+    /// Shrinks the cache of blocks, or restores its size.
+    pub fn set_cache_small(&self, is_small: bool) {
+        self.engine.set_cache_small(is_small);
+    }
+
     /// Returns the most memory for the events and lists of all machines, in bytes.
     pub fn caches_bytes_max(limits: &Limits) -> usize {
         CACHES * (limits.message_bytes_max / MESSAGES_PER_EVENTS)

@@ -24,6 +24,7 @@ mod readers;
 mod repeated_values;
 mod resuming;
 mod sessions;
+mod sliced_deletions;
 mod snapshots;
 mod steps;
 mod stories;

@@ -1,16 +1,12 @@
 //! Events from the store, for watches that are behind.
 //!
 //! After a restart of their node or a change of leader, many watches resume at about the same revision. They catch up as a
-//! group, because they share what is read: each *segment* of the revision index is read and sorted by key once, and each
+//! group, because they share what is read: each of the `segments` of the revision index is read and sorted by key once, and each
 //! version that several want is cached. The first watch waits for the disk, so the others reach it and stay with it.
 
 use std::{
-    collections::VecDeque,
     hash::{BuildHasherDefault, DefaultHasher},
-    sync::{
-        Arc, Weak,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::Arc,
 };
 
 use bytes::Bytes;
@@ -20,9 +16,9 @@ use quick_cache::{
     unsync::{Cache, DefaultLifecycle},
 };
 
-use super::events::part_within;
+use super::segments::{ENTRY_BYTES, Segment, SegmentBounds, Segments};
 use crate::{
-    ChangeEvent, EventPage, KeyRange, KeyValue, MachineError, Reader,
+    ChangeEvent, ChangePlace, KeyRange, KeyValue, MachineError, Reader, WatchPage,
     env::{rare, task::Semaphore},
     kv::{mvcc, scan_turns::Slices},
     lsm::ValuePart,
@@ -30,18 +26,6 @@ use crate::{
     sharding::SomeShards,
     types::Revision,
 };
-
-/// The number of changes in a segment. It ends with a whole revision, so it may have more.
-const SEGMENT_CHANGES: usize = 10_000;
-
-/// The size of the keys of a segment, in bytes, with the same exception.
-const SEGMENT_BYTES: usize = 2 << 20;
-
-/// The most segments that are kept, however small.
-const SEGMENTS_MAX: usize = 256;
-
-/// The memory of a change or version beside its key and value, in bytes.
-const ENTRY_BYTES: usize = 64;
 
 /// What watches have read from the store. A revision never changes, so nothing here becomes wrong.
 pub(crate) struct HistoryCache {
@@ -54,29 +38,6 @@ pub(crate) struct HistoryCache {
 /// Keys as they were at a revision. The hasher is the same in every run.
 type VersionCache =
     Cache<(Revision, Bytes), Option<KeyValue>, VersionWeight, BuildHasherDefault<DefaultHasher>>;
-
-struct Segments {
-    /// The segments, the one that was used last at the back.
-    kept: VecDeque<Arc<Segment>>,
-    bytes_max: usize,
-    /// The segment that was read last, while it is in use. It may be too large to keep.
-    last: Weak<Segment>,
-}
-
-/// The changes of consecutive revisions.
-struct Segment {
-    /// The shards whose changes it has; `None` for all.
-    shards: Option<SomeShards>,
-    from: Revision,
-    through: Revision,
-    /// The revision and key of each change, in the order in which they happened.
-    changes: Vec<(Revision, Bytes)>,
-    /// The places in `changes`, by key.
-    by_key: Vec<u32>,
-    /// True for each change that a watch has read. Most have one reader, and would only churn the cache.
-    was_read: Vec<AtomicBool>,
-    bytes: usize,
-}
 
 #[derive(Clone)]
 struct VersionWeight;
@@ -100,11 +61,7 @@ impl HistoryCache {
             lifecycle,
         );
         HistoryCache {
-            segments: Mutex::new(Segments {
-                kept: VecDeque::new(),
-                bytes_max,
-                last: Weak::new(),
-            }),
+            segments: Mutex::new(Segments::new(bytes_max)),
             reading: Semaphore::new(1),
             versions: Mutex::new(versions),
         }
@@ -118,79 +75,38 @@ impl HistoryCache {
     }
 }
 
-impl Segments {
-    /// Returns a segment that has this revision of these shards.
-    fn find(&mut self, revision: Revision, shards: Option<SomeShards>) -> Option<Arc<Segment>> {
-        let has = |segment: &Arc<Segment>| {
-            (segment.from..=segment.through).contains(&revision)
-                && (segment.shards.is_none() || segment.shards == shards)
-        };
-        let Some(place) = self.kept.iter().rposition(has) else {
-            return self.last.upgrade().filter(has);
-        };
-        let segment = self.kept.remove(place)?;
-        self.kept.push_back(segment.clone());
-        Some(segment)
-    }
-
-    fn add(&mut self, segment: &Arc<Segment>) {
-        self.last = Arc::downgrade(segment);
-        self.kept.push_back(segment.clone());
-        let mut bytes: usize = self.kept.iter().map(|segment| segment.bytes).sum();
-        while (bytes > self.bytes_max || self.kept.len() > SEGMENTS_MAX)
-            && let Some(oldest) = self.kept.pop_front()
-        {
-            bytes -= oldest.bytes;
-        }
-    }
-}
-
-impl Segment {
-    /// Returns the changes up to a revision.
-    fn changes_through(&self, through: Revision) -> &[(Revision, Bytes)] {
-        &self.changes[..self.changes.partition_point(|(at, _)| *at <= through)]
-    }
-
-    /// Returns the places of the changes of a range within these revisions, ascending.
-    fn select(&self, keys: &KeyRange, from: Revision, through: Revision) -> Vec<u32> {
-        let change = |place: &u32| &self.changes[*place as usize];
-        let places = part_within(&self.by_key, keys, |place| &change(place).1).iter();
-        let places = places.filter(|place| (from..=through).contains(&change(place).0));
-        let mut places: Vec<u32> = places.copied().collect();
-        places.sort_unstable();
-        places
-    }
-}
-
 impl Reader {
     /// Reads events from the store. The result is right only if the view is still valid afterwards.
     pub(crate) async fn history(
         &self,
         view: &View,
         keys: &KeyRange,
-        [from, through]: [Revision; 2],
+        from: ChangePlace,
+        through: Revision,
         bytes_max: usize,
-    ) -> Result<EventPage, MachineError> {
+    ) -> Result<WatchPage, MachineError> {
+        let from = (self.caches.history.segments.lock()).skip(keys, from, partial_shards(view));
         let segment = self.segment(view, from).await?;
-        let mut page = EventPage {
-            events: Vec::new(),
-            through: through.min(segment.through),
-        };
+        let mut end = (segment.bounds.end).min(ChangePlace::first_of(through + 1));
+        let mut events = Vec::<ChangeEvent>::new();
         let (mut bytes, mut slices) = (0, Slices::taking(&self.turns));
         slices.next().await;
-        let places = segment.select(keys, from, through);
+        let selected = segment.select(keys, from..end);
         if let Some(shards) = &view.gathered {
-            let changes = places.iter().map(|place| &segment.changes[*place as usize]);
-            shards.expect(changes.map(|(revision, key)| (key, *revision, ValuePart::Whole)));
+            let changes = selected.iter().map(|number| segment.change(*number));
+            shards.expect(changes.map(|(place, key)| (key, place.revision, ValuePart::Whole)));
         }
-        for place in places {
-            let (revision, key) = segment.changes[place as usize].clone();
-            let is_next = page.events.last().is_some_and(|it| it.revision < revision);
-            if is_next && bytes >= bytes_max {
-                page.through = revision - 1;
+        for number in selected {
+            let (place, key) = segment.change(number).clone();
+            let revision = place.revision;
+            if let Some(last) = events.last().filter(|_| bytes >= bytes_max) {
+                end = match last.revision < revision {
+                    true => ChangePlace::first_of(revision),
+                    false => place,
+                };
                 break;
             }
-            let kv = match segment.was_read[place as usize].swap(true, Ordering::Relaxed) {
+            let kv = match segment.mark_read(number) {
                 true => self.version(view, &key, revision).await?,
                 false => self.read_version(view, &key, revision).await?,
             };
@@ -199,9 +115,9 @@ impl Reader {
             if slices.ends_with(event.bytes()) {
                 slices.next().await;
             }
-            page.events.push(event);
+            events.push(event);
         }
-        Ok(page)
+        Ok(WatchPage::until(events, end))
     }
 
     /// Returns a key as it was at a revision. The result is right only if the view is still valid afterwards.
@@ -240,7 +156,7 @@ impl Reader {
         let mut versions: Vec<_> = (cache.versions.lock().iter())
             .map(|(id, kv)| (id.clone(), kv.clone()))
             .collect();
-        let mut segments = cache.segments.lock().kept.clone();
+        let mut segments = cache.segments.lock().all();
         if versions.is_empty() && segments.is_empty() {
             return false;
         }
@@ -249,7 +165,8 @@ impl Reader {
         let readable = view.compacted..=view.revision;
         let last = view.revision;
         versions.retain(|((at, _), _)| readable.contains(at));
-        segments.retain(|it| readable.contains(&it.from) && it.through <= last);
+        let end = ChangePlace::first_of(last + 1);
+        segments.retain(|it| readable.contains(&it.bounds.from.revision) && it.bounds.end <= end);
         let view = self.gather(view, &KeyRange::all(), last).await;
         for ((at, key), kv) in versions {
             let stored = self.read_version(&view, &key, at).await;
@@ -258,25 +175,24 @@ impl Reader {
             }
         }
         for cached in segments {
-            let view = match cached.shards {
+            let view = match cached.bounds.shards {
                 Some((count, _)) if Some(count) != self.data_shards() => continue,
                 Some((_, shards)) => self.gather_shards(view.clone(), |_| shards, last).await,
                 None => view.clone(),
             };
-            let stored = self.read_segment(&view, cached.from).await;
-            let differs = |stored: Segment| {
-                let through = stored.through.min(cached.through);
-                stored.changes_through(through) != cached.changes_through(through)
-            };
-            if stored.is_ok_and(differs) && self.is_valid(&view, cached.from) {
+            let from = cached.bounds.from;
+            let stored = self.read_segment(&view, from).await;
+            if stored.is_ok_and(|it| it.differs_from(&cached))
+                && self.is_valid(&view, from.revision)
+            {
                 return true;
             }
         }
         false
     }
 
-    /// Returns a segment that has the revision `from`.
-    async fn segment(&self, view: &View, from: Revision) -> Result<Arc<Segment>, MachineError> {
+    /// Returns a segment that has the place `from`.
+    async fn segment(&self, view: &View, from: ChangePlace) -> Result<Arc<Segment>, MachineError> {
         let cache = &self.caches.history;
         let shards = partial_shards(view);
         if let Some(segment) = cache.segments.lock().find(from, shards) {
@@ -288,53 +204,52 @@ impl Reader {
             return Ok(segment);
         }
         let segment = Arc::new(self.read_segment(view, from).await?);
-        if self.is_valid(view, from) {
+        if self.is_valid(view, from.revision) {
             cache.segments.lock().add(&segment);
         }
         Ok(segment)
     }
 
-    async fn read_segment(&self, view: &View, from: Revision) -> Result<Segment, MachineError> {
-        let mut through = view.revision;
-        let [first, end] = [from, through + 1].map(|at| mvcc::index_key(at, 0));
-        let mut index = (view.keyspace(&self.db)).range([&first, &end], through, ValuePart::Whole);
-        let changes_max = rare::bound("the changes of a page of history", SEGMENT_CHANGES, 1);
-        let (mut changes, mut bytes) = (Vec::<(Revision, Bytes)>::new(), 0);
+    async fn read_segment(&self, view: &View, from: ChangePlace) -> Result<Segment, MachineError> {
+        let mut end = ChangePlace::first_of(view.revision + 1);
+        let [first, last] = [from, end].map(|it| mvcc::index_key(it.revision, it.operation));
+        let mut index =
+            (view.keyspace(&self.db)).range([&first, &last], view.revision, ValuePart::Whole);
+        let (mut changes, mut bytes) = (Vec::<(ChangePlace, Bytes)>::new(), 0);
         let mut slices = Slices::default();
-        let mut last_place = Bytes::new();
+        let mut last_stored = Bytes::new();
         let partial = view.gathered.as_ref().filter(|it| it.partial().is_some());
-        while let Some((place, change)) = index.next().await? {
+        while let Some((stored, change)) = index.next().await? {
             // A parent and its child both have the changes from before their split.
-            if std::mem::replace(&mut last_place, place) == last_place {
+            if std::mem::replace(&mut last_stored, stored) == last_stored {
                 continue;
             }
-            let (key, revision) = (change.value, change.seq);
-            let is_full = changes.len() >= changes_max || bytes >= SEGMENT_BYTES;
-            if is_full && changes.last().is_some_and(|(last, _)| *last < revision) {
-                through = revision - 1;
+            let wrong = |error| MachineError::record(&last_stored, change.seq, error);
+            let (revision, operation) = mvcc::index_place(&last_stored).map_err(wrong)?;
+            let place = ChangePlace {
+                revision,
+                operation,
+            };
+            if Segment::is_full(changes.len(), bytes) {
+                end = place;
                 break;
             }
+            let key = change.value;
             if slices.ends_with(key.len()) {
                 slices.next().await;
             }
             // Only some replicas of a parent have the changes of the keys that it gave away.
             if partial.is_none_or(|shards| shards.has_shard_of(&key)) {
                 bytes += ENTRY_BYTES + key.len();
-                changes.push((revision, key));
+                changes.push((place, key));
             }
         }
-        // A revision has a million changes at most. Those of a large deletion are in order already.
-        let mut by_key: Vec<u32> = (0..changes.len() as u32).collect();
-        by_key.sort_by_key(|place| &changes[*place as usize].1);
-        Ok(Segment {
-            shards: partial_shards(view),
-            from,
-            through,
-            was_read: changes.iter().map(|_| AtomicBool::new(false)).collect(),
+        let shards = partial_shards(view);
+        Ok(Segment::new(
+            SegmentBounds { shards, from, end },
             changes,
-            by_key,
             bytes,
-        })
+        ))
     }
 }
 

@@ -198,6 +198,15 @@ impl Dispatcher {
         }
     }
 
+    /// Wakes the watches that overlap ranges in which a dispatched revision has further changes.
+    pub fn dispatch_spans(&self, spans: &[KeyRange], revision: Revision) {
+        let index = self.0.lock();
+        for span in spans {
+            let changed = index.groups.find_all_overlap(&interval(span)).into_iter();
+            changed.for_each(|(_, group)| group.lock().change(revision, revision));
+        }
+    }
+
     /// Wakes the watches of single keys for the changes of a shard between two revisions; for all its keys if the
     /// changes are unknown.
     pub fn dispatch_ahead(

@@ -143,6 +143,14 @@ impl RecentEvents {
         self.dispatcher.dispatch(changes, revision);
     }
 
+    /// Passes the next revision, which is too large for memory. Wakes the watches of its changes, and of the `spans` that have its
+    /// other ones.
+    pub fn pass(&self, changes: &TxnOverlay, spans: &[KeyRange], revision: Revision) {
+        self.forget(revision);
+        self.dispatcher.dispatch(changes, revision);
+        self.dispatcher.dispatch_spans(spans, revision);
+    }
+
     /// Adds the changes of data shards, from the revision after `before` up to `through`, and wakes the watches that they
     /// concern.
     pub fn merge<'a>(

@@ -2,6 +2,7 @@
 //!
 //! Each revision is matched once against the watched ranges (`dispatcher`). The watches that it concerns then read their
 //! events (`watch_set`): recent ones from memory (`events`), older ones from the store, as a group (`catch_up`).
+//! A `page` from the store may end within a revision, because a deletion can have any number of events.
 //!
 //! `RecentEvents` owns the events in memory and the dispatcher. `reads` selects the source of a page of events. With shards,
 //! the watches of single keys can go `ahead` of the others, and a node has only the events that pass its `filter`.
@@ -15,5 +16,7 @@ pub(crate) mod catch_up;
 mod dispatcher;
 pub(crate) mod events;
 pub(crate) mod filter;
+pub(crate) mod page;
 mod reads;
+mod segments;
 pub(crate) mod watch_set;

@@ -1,7 +1,9 @@
 //! The reads of a watch: the events of a range, and the keys before them.
 
 use crate::{
-    ChangeEvent, EventPage, KeyRange, KeyValue, MachineError, QueryError, RangeEnd, Reader,
+    ChangeEvent, ChangePlace, EventPage, KeyRange, KeyValue, MachineError, QueryError, RangeEnd,
+    Reader, WatchPage,
+    env::rare,
     kv::txn::{Stop, readable},
     types::Revision,
 };
@@ -15,34 +17,74 @@ impl Reader {
         from: Revision,
         bytes_max: usize,
     ) -> Result<EventPage, QueryError> {
-        self.events_through(keys, from, Revision::MAX, bytes_max)
-            .await
+        let from = ChangePlace::first_of(from);
+        let page = self
+            .watch_page(keys, from, Revision::MAX, bytes_max)
+            .await?;
+        let WatchPage {
+            events, through, ..
+        } = self.complete_page(keys, page, bytes_max).await?;
+        Ok(EventPage { events, through })
     }
 
-    /// Does the same up to revision `last` at most.
-    pub(crate) async fn events_through(
+    /// Returns further events of the revision with which a page has ended, of about `bytes_max` bytes. Errors: it is compacted.
+    #[doc(hidden)]
+    pub async fn rest_of_revision(
         &self,
         keys: &KeyRange,
-        from: Revision,
+        rest: ChangePlace,
+        bytes_max: usize,
+    ) -> Result<WatchPage, QueryError> {
+        rare::probe("the events of a revision were read in parts");
+        self.watch_page(keys, rest, rest.revision, bytes_max).await
+    }
+
+    /// Adds the rest of its last revision to a page.
+    pub(crate) async fn complete_page(
+        &self,
+        keys: &KeyRange,
+        mut page: WatchPage,
+        bytes_max: usize,
+    ) -> Result<WatchPage, QueryError> {
+        while let Some(rest) = page.rest {
+            let next = self.rest_of_revision(keys, rest, bytes_max).await?;
+            page.events.extend(next.events);
+            page.rest = next.rest;
+        }
+        Ok(page)
+    }
+
+    /// Returns the events of a range from a place on and up to revision `last` at most, of about `bytes_max` bytes.
+    pub(crate) async fn watch_page(
+        &self,
+        keys: &KeyRange,
+        mut from: ChangePlace,
         last: Revision,
         bytes_max: usize,
-    ) -> Result<EventPage, QueryError> {
+    ) -> Result<WatchPage, QueryError> {
         loop {
             let mut view = self.steady().await;
             let latest = view.revision;
             if !view.phase.has_keys() {
                 view.revision = self.ahead().of(keys).max(self.resolved());
             }
-            let through = view.revision.min(last);
-            if let Some(page) = self.recent_events(keys, from, through, bytes_max)? {
-                return Ok(page);
+            if from.operation > 0 {
+                // An earlier page has shown a part of it.
+                view.revision = view.revision.max(from.revision);
             }
-            let from = from.max(1);
+            let through = view.revision.min(last);
+            if from.operation == 0
+                && let Some(page) = self.recent_events(keys, from.revision, through, bytes_max)?
+            {
+                return Ok(page.into());
+            }
+            from.revision = from.revision.max(1);
             let resolved = view.revision;
-            readable(from, view.compacted, latest.max(resolved)).map_err(QueryError::Refused)?;
+            readable(from.revision, view.compacted, latest.max(resolved))
+                .map_err(QueryError::Refused)?;
             let view = self.gather(view, keys, resolved).await;
-            let page = self.history(&view, keys, [from, through], bytes_max).await;
-            if self.is_valid(&view, from) {
+            let page = self.history(&view, keys, from, through, bytes_max).await;
+            if self.is_valid(&view, from.revision) {
                 return Ok(page?);
             }
         }

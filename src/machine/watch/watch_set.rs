@@ -11,6 +11,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
+    pin::Pin,
     sync::Arc,
 };
 
@@ -19,7 +20,7 @@ use super::{
     dispatcher::{Subscription, WokenWatches},
 };
 use crate::{
-    EventPage, KeyRange, QueryError, Reader,
+    ChangePlace, KeyRange, QueryError, Reader, WatchPage,
     env::{
         rare,
         task::{Tasks, oneshot, select},
@@ -27,7 +28,11 @@ use crate::{
     types::Revision,
 };
 
-type PageResult = Result<EventPage, QueryError>;
+type PageResult = Result<WatchPage, QueryError>;
+
+/// The reading of a page from the store.
+#[doc(hidden)]
+pub type PageRead = Pin<Box<dyn Future<Output = PageResult> + Send>>;
 
 /// The watches of one consumer.
 #[doc(hidden)]
@@ -35,6 +40,10 @@ pub struct WatchSet {
     reader: Reader,
     /// The size of a page of events, in bytes.
     page_bytes: usize,
+    /// True if a page may end within a revision.
+    has_parts: bool,
+    /// Executes each read from the store.
+    admit: Box<dyn Fn(PageRead) -> PageRead + Send + Sync>,
     inbox: Arc<WokenWatches>,
     watches: BTreeMap<i64, WatchCursor>,
     horizon: Horizon,
@@ -94,12 +103,33 @@ impl WatchSet {
             },
             reader,
             page_bytes,
+            has_parts: false,
+            admit: Box::new(|read| read),
             inbox: Arc::default(),
             watches: BTreeMap::new(),
             round: BTreeSet::new(),
             next_round: BTreeSet::new(),
             behind: VecDeque::new(),
             catch_up: CatchUp::Idle,
+        }
+    }
+
+    /// Lets pages end within a revision, which may have any size. The consumer reads the [rest](WatchPage::rest) by itself.
+    pub fn with_parts(self) -> Self {
+        WatchSet {
+            has_parts: true,
+            ..self
+        }
+    }
+
+    /// Has each read from the store executed by `admit`, which may delay it.
+    pub fn with_admission(
+        self,
+        admit: impl Fn(PageRead) -> PageRead + Send + Sync + 'static,
+    ) -> Self {
+        WatchSet {
+            admit: Box::new(admit),
+            ..self
         }
     }
 
@@ -190,7 +220,7 @@ impl WatchSet {
             let recent =
                 (self.reader).recent_events(&watch.keys, watch.next, last, self.page_bytes);
             if let Some(page) = recent.transpose() {
-                return Some(self.advance(id, page));
+                return Some(self.advance(id, page.map(WatchPage::from)));
             }
             rare::probe("a watch read its events from the store");
             watch.is_behind = true;
@@ -240,12 +270,16 @@ impl WatchSet {
         };
         let watch = &self.watches[id];
         let (reader, keys, bytes) = (self.reader.clone(), watch.keys.clone(), self.page_bytes);
-        let from = watch.next;
+        let (from, has_parts) = (ChangePlace::first_of(watch.next), self.has_parts);
         let last = watch.due.min(self.horizon.of(&keys));
+        let read = (self.admit)(Box::pin(async move {
+            match reader.watch_page(&keys, from, last, bytes).await {
+                Ok(page) if !has_parts => reader.complete_page(&keys, page, bytes).await,
+                page => page,
+            }
+        }));
         let ((done, page), mut _task) = (oneshot::channel(), Tasks::default());
-        _task.spawn(async move {
-            drop(done.send(reader.events_through(&keys, from, last, bytes).await));
-        });
+        _task.spawn(async move { drop(done.send(read.await)) });
         self.catch_up = CatchUp::Reading { page, _task };
     }
 }
@@ -255,7 +289,7 @@ impl CatchUp {
     async fn complete(&mut self) {
         if let CatchUp::Reading { page, .. } = self {
             // If the task has ended without a page, the watch stays where it is.
-            *self = CatchUp::Read(page.await.unwrap_or(Ok(EventPage::default())));
+            *self = CatchUp::Read(page.await.unwrap_or(Ok(WatchPage::default())));
         }
     }
 

@@ -22,7 +22,7 @@ use crate::{
     env::Pace,
     executor::{UNITS_MAX, UnitReplies},
     frame::{Fallible, OK, RespFrame, error},
-    gateway::RequestContext,
+    gateway::{RequestContext, admission::AdmittedRequest},
     listing::Listing,
     machine::Caller,
     memory::Reservation,
@@ -31,6 +31,9 @@ use crate::{
     table::{CommandKind, CommandSpec},
     unit::{PreparedCall, WorkUnit},
 };
+
+/// The work of the smallest command, as the number of bytes that take as long to read and send.
+const COMMAND_WORK: usize = 1 << 10;
 
 /// The size of a command beside its largest value, and the size of one before a login that is required, in bytes.
 const COMMAND_OVERHEAD: usize = 1 << 20;
@@ -210,6 +213,9 @@ impl RespConnection {
         began_us: u64,
         output: &mut RespOutput,
     ) {
+        if let Some(request) = AdmittedRequest::current() {
+            request.account().count_request(COMMAND_WORK);
+        }
         let us = self.server.clock.now_us() - began_us;
         let operation = spec.map_or("other", CommandSpec::operation);
         self.server.host.count(operation, reply.outcome(), us);

@@ -67,6 +67,11 @@ impl Http2Settings {
         keep_alive: KEEP_ALIVE,
     };
 
+    /// Returns the most bytes of a request that arrive before they are read.
+    pub(super) const fn stream_window_bytes(&self) -> usize {
+        self.stream_window as usize
+    }
+
     /// Applies the settings to a connection.
     pub(super) fn apply(&self, builder: &mut Builder<StreamExecutor>) {
         builder

@@ -3,16 +3,19 @@
 use std::sync::Arc;
 
 use super::{
-    ConnectionSlots, GrpcTraffic, MemoryBudget, NodeMemory, oversized::OversizedResponses,
+    ConnectionSlots, GrpcTraffic, NodeMemory, oversized::OversizedResponses,
     unread::UnreadResponses,
 };
-use crate::env::{Clock, LogLimit};
+use crate::{
+    env::{Clock, LogLimit},
+    gateway::admission::ClientAdmission,
+};
 
 /// The limits that all connections of a node share.
 #[derive(Clone, Debug)]
 pub struct ConnectionLimits {
     pub(super) slots: ConnectionSlots,
-    pub(super) budget: MemoryBudget,
+    pub(crate) admission: ClientAdmission,
     pub(super) oversized: OversizedResponses,
     pub(super) unread: UnreadResponses,
     pub(super) traffic: GrpcTraffic,
@@ -21,24 +24,20 @@ pub struct ConnectionLimits {
 }
 
 impl ConnectionLimits {
-    /// Creates the limits for `connections` with `bytes` of large messages.
-    pub fn new(connections: usize, bytes: usize, clock: &Clock) -> ConnectionLimits {
-        let budget = MemoryBudget::new(bytes);
+    /// Creates the limits for `connections`. The memory budget of the node, if it has one, limits single responses.
+    pub(crate) fn new(
+        connections: usize,
+        admission: ClientAdmission,
+        node: Option<NodeMemory>,
+        clock: &Clock,
+    ) -> ConnectionLimits {
         ConnectionLimits {
             slots: ConnectionSlots::new(connections, clock.clone()),
-            oversized: OversizedResponses::new(&budget, None),
-            budget,
-            unread: UnreadResponses::new(clock.clone()),
+            oversized: OversizedResponses::new(admission.budget(), node),
+            unread: UnreadResponses::new(admission.clone(), clock.clone()),
+            admission,
             traffic: GrpcTraffic::default(),
             refusals: Arc::new(LogLimit::new(clock.clone())),
-        }
-    }
-
-    /// Limits single responses by the memory budget of the node, if it has one.
-    pub(crate) fn for_memory(self, node: Option<NodeMemory>) -> ConnectionLimits {
-        ConnectionLimits {
-            oversized: OversizedResponses::new(&self.budget, node),
-            ..self
         }
     }
 
@@ -54,6 +53,6 @@ impl ConnectionLimits {
 
     /// The number of bytes that large messages take.
     pub fn used_bytes(&self) -> usize {
-        self.budget.used()
+        self.admission.budget().used()
     }
 }

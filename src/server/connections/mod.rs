@@ -1,4 +1,4 @@
-//! The connections of a port: HTTP/1 and HTTP/2, or the Redis protocol (`resp`), with and without TLS.
+//! The connections of a port: HTTP/1 and HTTP/2 (`http`), or the Redis protocol (`resp`), with and without TLS.
 //!
 //! Anyone who reaches a port can open connections, so every resource that a connection takes is limited:
 //!
@@ -6,14 +6,13 @@
 //! |---|---|---|
 //! | open files | a number of connections; if all are taken, the one that is idle for longest is closed | `files`, `slots` |
 //! | frames and streams of HTTP/2 | limits that only a flood reaches | `http2` |
-//! | memory for requests and responses | a budget for the node, a quarter of it for each connection | `budget` |
-//! | memory for responses of watches | half of that budget; they wait for it before they are sent | `reservation` |
-//! | memory for a whole list, or all events of a revision | as much as fits into `--memory`; one at a time above that quarter | `oversized` |
+//! | the thread, and all memory | an account in the node's [admission](crate::gateway::admission) | `paced`, `reservation` |
+//! | memory for a whole list, or all events of a revision | as much as fits into `--memory`; one at a time above the share of a connection | `oversized` |
 //! | output that waits for the socket | 64 KiB | `coalescing` |
-//! | time of a handshake, of headers, of a request's body | timeouts | here, `request_body` |
+//! | time of a handshake, of headers, of a request's body | timeouts | here, `http`, `request_body` |
 //! | time of a response | none, until another message lacks the memory | `unread` |
 //!
-//! Messages of up to 64 KiB do not count against the budget, so that they never wait for large ones. The bodies of
+//! Messages of up to 64 KiB never wait for memory, so that they pass large ones. The bodies of
 //! gRPC and JSON become more than their bytes, so [`messages`](super::messages) charges them.
 //!
 //! A connection holds its slot for as long as its socket is open, in every phase. A port has one socket beyond its
@@ -24,12 +23,14 @@
 //! ten a minute for each port. A connection that just ends, as that of a probe does, is not refused.
 
 mod authority;
-mod budget;
 mod coalescing;
 mod files;
+mod http;
 mod http2;
 mod limits;
+mod memory_guard;
 mod oversized;
+mod paced;
 mod request_body;
 mod reservation;
 mod resp;
@@ -38,74 +39,67 @@ mod slots;
 mod traffic;
 mod unread;
 
-use std::{
-    convert::Infallible,
-    io,
-    net::SocketAddr,
-    pin::{Pin, pin},
-    sync::Arc,
-    time::Duration,
-};
+use std::{io, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
-use hyper::{Request, Response, body::Incoming, service::service_fn};
-use hyper_util::{
-    rt::{TokioIo, TokioTimer},
-    server::conn::auto::Builder,
-};
+use hyper::{Request, Response};
 use sisyphus_env::movable;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
     task::JoinSet,
 };
-use tonic::{body::Body, codegen::http::header};
+use tonic::body::Body;
 
-use self::{
-    authority::ValidAuthority,
-    budget::{ConnectionBudget, UsedMemory},
-    coalescing::Coalescing,
-    http2::StreamExecutor,
-    oversized::OversizedResponses,
-    reservation::Reservations,
-    response_body::ResponseBody,
-    slots::{Activity, ConnectionSlot},
-    unread::UnreadResponses,
-};
-pub use self::{
-    budget::MemoryBudget,
-    files::{RESERVED_FILES, divide_files_among},
-    limits::ConnectionLimits,
-    slots::ConnectionSlots,
-    traffic::GrpcTraffic,
-};
 pub(super) use self::{
-    budget::UNCOUNTED_BYTES,
     files::FileShares,
+    http::is_grpc,
     http2::Http2Settings,
     oversized::NodeMemory,
     request_body::{BodyRules, RequestBody},
     reservation::{HeldResponse, RequestMemory},
     resp::RespPort,
-    response_body::{NO_MEMORY, is_plain_read, no_memory_for_response},
+    response_body::{is_plain_read, no_memory_for_response},
 };
+pub use self::{
+    files::{RESERVED_FILES, divide_files_among},
+    limits::ConnectionLimits,
+    slots::ConnectionSlots,
+    traffic::GrpcTraffic,
+};
+use self::{
+    oversized::OversizedResponses,
+    paced::Paced,
+    reservation::Reservations,
+    slots::{Activity, ConnectionSlot},
+    unread::UnreadResponses,
+};
+pub(super) use crate::gateway::admission::{NO_MEMORY, UNCOUNTED_BYTES};
 use crate::{
-    api::auth::{CommonName, common_name},
+    api::{
+        access::class_of,
+        auth::{CommonName, common_name},
+    },
     env::task::{select, sleep, timeout, watch},
+    gateway::admission::{AdmittedRequest, ClientAccount, UsedMemory},
     listen::PortListener,
-    tls::{HANDSHAKE_TIMEOUT, Security, TlsContext, explain},
+    node::RequestError,
+    tls::{Security, TlsContext, explain},
 };
 
 /// The first byte of a TLS connection: the type of a handshake record (RFC 8446, section 5.1).
 const TLS_HANDSHAKE: u8 = 22;
-
-/// The time that the headers of a request have to arrive, and that an HTTP/1 connection may be idle.
-const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The time for which a server that stops waits for the first byte of a connection.
 const SILENCE_AT_STOP: Duration = Duration::from_secs(1);
 
 /// The pause after a connection could not be accepted, for example because the process has too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// The work of a new connection, as the number of bytes that take as long to read and send.
+const SETUP_WORK: usize = 64 << 10;
+
+/// The work of a new connection with its handshake, in the same unit.
+const HANDSHAKE_WORK: usize = 512 << 10;
 
 /// The execution of a request. It is boxed, because spawning the task of a request copies its future seven times.
 pub(super) type PendingResponse = Pin<Box<dyn Future<Output = Response<Body>> + Send>>;
@@ -131,18 +125,6 @@ pub(super) trait PortProtocol: Sized + Send + Sync + 'static {
         stream: S,
         connection: Arc<OpenConnection>,
     ) -> impl Future<Output = ()> + Send;
-}
-
-impl PortProtocol for SharedHandler {
-    const FIRST_BYTE_TIMEOUT: Duration = HANDSHAKE_TIMEOUT;
-
-    fn drive<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
-        port: &Arc<ServerPort>,
-        stream: S,
-        connection: Arc<OpenConnection>,
-    ) -> impl Future<Output = ()> + Send {
-        port.drive_http(stream, connection)
-    }
 }
 
 /// A port that accepts connections.
@@ -172,7 +154,7 @@ pub(super) struct OpenConnection {
     /// The user in the client's certificate.
     common_name: Option<CommonName>,
     activity: Arc<Activity>,
-    budget: ConnectionBudget,
+    account: Arc<ClientAccount>,
     oversized: OversizedResponses,
     unread: UnreadResponses,
     traffic: GrpcTraffic,
@@ -182,24 +164,37 @@ pub(super) struct OpenConnection {
 /// The state of a request, as long as its bodies exist.
 struct RequestState {
     connection: Arc<OpenConnection>,
+    admitted: Arc<AdmittedRequest>,
     reserved: Reservations,
 }
 
 impl OpenConnection {
     /// Waits for the memory of a request. One that lacks only the share of its connection closes none.
     fn take_memory(&self, bytes: usize) -> impl Future<Output = UsedMemory> + use<> {
-        let (budget, unread) = (self.budget.clone(), self.unread.clone());
+        let (budget, unread) = (self.account.budget().clone(), self.unread.clone());
         async move { unread.make_room_for(budget.take(bytes).await).await }
     }
 }
 
 impl RequestState {
-    fn begin(connection: &Arc<OpenConnection>) -> Arc<RequestState> {
+    /// Begins a request to this path. Errors: it is not admitted.
+    fn begin(
+        connection: &Arc<OpenConnection>,
+        path: &str,
+    ) -> Result<Arc<RequestState>, RequestError> {
+        let admitted = connection.account.begin(|| class_of(path))?;
         connection.activity.begin();
-        Arc::new(RequestState {
+        Ok(Arc::new(RequestState {
             connection: connection.clone(),
+            admitted,
             reserved: Reservations::default(),
-        })
+        }))
+    }
+
+    /// Keeps the memory of the request's data. A request that holds some must not wait for more.
+    fn keep_request(&self, memory: UsedMemory) {
+        self.admitted.forgo_reservations();
+        self.reserved.set_request(Some(memory));
     }
 }
 
@@ -271,11 +266,13 @@ impl<H: PortProtocol> ServerPort<H> {
         slot: ConnectionSlot,
         stopping: watch::Receiver<bool>,
     ) {
+        let account = self.limits.admission.connect(remote.ip().to_canonical());
         select! {
             biased;
+            () = account.closed() => {}
             // It is idle and another one waits for its slot, or its client does not read.
             () = slot.activity.closed() => {}
-            () = self.negotiate(stream, remote, &slot.activity, stopping) => {}
+            () = self.negotiate(stream, remote, &slot.activity, &account, stopping) => {}
         }
         // Only now that the socket is closed.
         drop(slot);
@@ -287,6 +284,7 @@ impl<H: PortProtocol> ServerPort<H> {
         stream: TcpStream,
         remote: SocketAddr,
         activity: &Arc<Activity>,
+        account: &Arc<ClientAccount>,
         mut stopping: watch::Receiver<bool>,
     ) {
         // A failure to set it affects latency only.
@@ -310,13 +308,18 @@ impl<H: PortProtocol> ServerPort<H> {
                 security,
                 common_name,
                 activity: activity.clone(),
-                budget: self.limits.budget.connection(),
+                account: account.clone(),
                 oversized: self.limits.oversized.clone(),
                 unread: self.limits.unread.clone(),
                 traffic: self.limits.traffic.clone(),
                 stopping,
             })
         };
+        // Established connections pass a storm of new ones.
+        account.count_work(if is_tls { HANDSHAKE_WORK } else { SETUP_WORK });
+        if !account.may_work() {
+            account.turn().await;
+        }
         match &self.tls {
             Some(tls) if is_tls => match tls.accept(stream).await {
                 Ok(stream) => {
@@ -324,6 +327,7 @@ impl<H: PortProtocol> ServerPort<H> {
                     let certificates = stream.get_ref().1.peer_certificates();
                     let certificate = certificates.and_then(|certificates| certificates.first());
                     let name = certificate.and_then(|certificate| common_name(certificate));
+                    let stream = Paced::new(stream, |it| it.get_ref().0, account);
                     H::drive(self, stream, connection(Security::Tls, name)).await;
                 }
                 Err(error) if error.kind() == io::ErrorKind::InvalidData => {
@@ -341,7 +345,10 @@ impl<H: PortProtocol> ServerPort<H> {
                 remote,
                 "the other side uses TLS, and this port has no certificate",
             ),
-            _ => H::drive(self, stream, connection(Security::Plain, None)).await,
+            _ => {
+                let stream = Paced::new(stream, |it| it, account);
+                H::drive(self, stream, connection(Security::Plain, None)).await;
+            }
         }
     }
 
@@ -350,83 +357,4 @@ impl<H: PortProtocol> ServerPort<H> {
             tracing::warn!(%remote, "TLS handshake refused on the {} port: {reason}{suppressed}", self.name);
         }
     }
-}
-
-impl ServerPort {
-    async fn drive_http<S>(self: &Arc<Self>, stream: S, connection: Arc<OpenConnection>)
-    where
-        S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    {
-        let protocol = self.protocol();
-        let (port, state) = (self.clone(), connection.clone());
-        let requests = service_fn(move |request| port.execute(request, &state));
-        let stream = Coalescing::new(stream);
-        let both = tokio::io::join(ValidAuthority::new(stream.clone()), stream.clone());
-        let mut served = pin!(protocol.serve_connection(TokioIo::new(both), requests));
-        let mut stopping = connection.stopping.clone();
-        let serve = async {
-            select! {
-                biased;
-                _ = served.as_mut() => return,
-                _ = stopping.wait_for(|stopping| *stopping) => {}
-            }
-            served.as_mut().graceful_shutdown();
-            // Errors mean that the client has gone.
-            let _ = served.await;
-        };
-        stream.drive(serve).await;
-    }
-
-    fn execute(
-        &self,
-        request: Request<Incoming>,
-        connection: &Arc<OpenConnection>,
-    ) -> impl Future<Output = Result<Response<ResponseBody>, Infallible>> + use<> {
-        let (is_grpc, security) = (is_grpc(&request), connection.security);
-        let state = RequestState::begin(connection);
-        let (mut parts, body) = request.into_parts();
-        if security == Security::Tls {
-            parts.extensions.insert(security);
-        }
-        if let Some(name) = &connection.common_name {
-            parts.extensions.insert(name.clone());
-        }
-        let path = parts.uri.path();
-        let is_read = is_plain_read(path);
-        let is_stream = is_grpc && self.streams.iter().any(|stream| path.starts_with(stream));
-        let mut body = RequestBody::new(body, is_grpc, self.bodies, state.clone());
-        let failure = is_stream.then(|| body.begin_stream());
-        if is_grpc || path.starts_with("/v3") {
-            body.leave_charge_to_reader();
-        }
-        if !is_grpc {
-            parts.extensions.insert(body.memory());
-        }
-        let response = self.handler.call(Request::from_parts(parts, body));
-        async move {
-            let response = response.await;
-            // The response no longer uses the request's data.
-            state.reserved.set_request(None);
-            Ok(response.map(|body| ResponseBody::new(body, is_grpc, is_read, failure, state)))
-        }
-    }
-
-    fn protocol(&self) -> Builder<StreamExecutor> {
-        let mut builder = Builder::new(StreamExecutor);
-        // Without the header `date`: its library panics if the system's clock is before 1970.
-        builder
-            .http1()
-            .auto_date_header(false)
-            .timer(TokioTimer::new())
-            .header_read_timeout(HEADER_TIMEOUT);
-        builder.http2().auto_date_header(false);
-        self.http2.apply(&mut builder);
-        builder
-    }
-}
-
-/// Returns true if a request belongs to gRPC, by its content type.
-pub(super) fn is_grpc<B>(request: &Request<B>) -> bool {
-    let content_type = request.headers().get(header::CONTENT_TYPE);
-    content_type.is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
 }

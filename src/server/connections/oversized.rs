@@ -6,10 +6,9 @@
 
 use std::{fmt, sync::Arc};
 
-use super::MemoryBudget;
 use crate::{
     env::task::{OwnedSemaphorePermit, Semaphore},
-    gateway::Gateway,
+    gateway::{Gateway, admission::MemoryBudget},
     node::RequestError,
 };
 
@@ -33,9 +32,10 @@ pub(crate) struct NodeMemory {
 }
 
 impl NodeMemory {
-    /// Returns the part of the budget that the process and its replicas leave now, in bytes.
+    /// Returns the part of the budget that the process, its replicas and its connections leave now, in bytes.
     fn free_bytes(&self) -> u64 {
-        let held_bytes = PROCESS_BYTES + self.gateway.replica_bytes();
+        let client_bytes = self.gateway.admission().load().held_bytes;
+        let held_bytes = PROCESS_BYTES + self.gateway.replica_bytes() + client_bytes;
         self.budget_bytes.saturating_sub(held_bytes)
     }
 }

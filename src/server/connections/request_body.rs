@@ -12,14 +12,12 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use tonic::Status;
 
-use super::{
-    RequestMemory, RequestState,
-    budget::{UNCOUNTED_BYTES, UsedMemory},
-};
+use super::{RequestMemory, RequestState, UNCOUNTED_BYTES};
 use crate::{
     env::task::{oneshot, select, sleep, watch},
     framing,
     framing::PREFIX_BYTES,
+    gateway::admission::UsedMemory,
 };
 
 /// The time that incomplete bodies have once the server stops. Their requests have not begun.
@@ -165,6 +163,7 @@ impl RequestBody {
                     None => return Ok(None),
                 };
                 self.is_admitted = true;
+                self.memory().announce(needed).map_err(io::Error::other)?;
                 Ok(Some(needed).filter(|bytes| *bytes > UNCOUNTED_BYTES))
             }
             BodyRules::Stream {
@@ -258,7 +257,7 @@ impl Body for RequestBody {
         if let Some((frame, mut memory)) = this.waiting.take() {
             match memory.as_mut().poll(cx) {
                 Poll::Ready(used) => {
-                    this.request.reserved.set_request(Some(used));
+                    this.request.keep_request(used);
                     return Poll::Ready(Some(Ok(frame)));
                 }
                 Poll::Pending => {

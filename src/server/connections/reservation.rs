@@ -1,8 +1,8 @@
 //! The memory of one request and its responses.
 //!
-//! A request waits for its memory before it is received. A unary response without memory fails, and its client retries. A
-//! watch has to wait instead: its client would resume at the same event, together with all others that the event concerns.
-//! Both wait for the turn of an oversized response. Every wait has a deadline.
+//! A request waits for its memory before it is received, and a read before it keeps its result. The response to a write fails
+//! without memory. A watch has to wait: its client would resume at the same event, together with all others that the event concerns.
+//! Lists and watches also wait for the turn of an oversized response. Every wait has a deadline.
 
 use std::{
     sync::{Arc, Weak},
@@ -11,14 +11,11 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::{
-    RequestState,
-    budget::{UNCOUNTED_BYTES, UsedMemory},
-    unread::UnreadResponse,
-};
+use super::{RequestState, UNCOUNTED_BYTES, http2::Http2Settings, unread::UnreadResponse};
 use crate::{
     api::grpc::ResponseMemory,
     env::task::{OwnedSemaphorePermit, Semaphore, Tasks, oneshot, timeout},
+    gateway::admission::{AdmittedRequest, UsedMemory},
     node::RequestError,
 };
 
@@ -94,19 +91,36 @@ impl Reservations {
 }
 
 impl RequestMemory {
+    /// Returns its admission.
+    pub fn admitted(&self) -> &Arc<AdmittedRequest> {
+        &self.0.admitted
+    }
+
+    /// Charges a message of this length as far as it can arrive before it has other memory. Errors: the connection has its share.
+    pub fn announce(&self, bytes: usize) -> Result<(), RequestError> {
+        let window_bytes = Http2Settings::CLIENTS.stream_window_bytes();
+        self.0.admitted.receive(bytes, window_bytes)
+    }
+
     /// Waits for the memory of the request's data. False if it is not available within `wait`.
     pub async fn take(&self, bytes: usize, wait: Duration) -> bool {
         let Ok(memory) = timeout(wait, self.0.connection.take_memory(bytes)).await else {
             return false;
         };
-        self.0.reserved.set_request(Some(memory));
+        self.0.keep_request(memory);
         true
     }
 
     /// Raises the memory of the request's data to `bytes`. False if they are not available now; `None` if it has none yet.
     pub fn try_grow(&self, bytes: usize) -> Option<bool> {
         let mut memory = self.0.reserved.request.lock();
-        Some(self.0.connection.budget.try_grow(memory.as_mut()?, bytes))
+        Some(
+            self.0
+                .connection
+                .account
+                .budget()
+                .try_grow(memory.as_mut()?, bytes),
+        )
     }
 
     /// Returns the memory of the request's data beyond `bytes` to the budget.
@@ -146,11 +160,13 @@ impl RequestMemory {
         true
     }
 
-    /// Takes memory if it is available now. Otherwise it makes room for the next attempt.
+    /// Takes the memory that a read has reserved, or else what is available now. Otherwise it makes room for the next attempt.
     fn take_available(&self, bytes: usize) -> Option<UsedMemory> {
         let connection = &self.0.connection;
-        let available = connection.budget.try_take(bytes);
+        let reserved = self.0.admitted.take_reserved(bytes);
+        let available = reserved.or_else(|| connection.account.budget().try_take(bytes));
         if available.is_none() {
+            connection.account.count_refusal();
             connection.unread.abort_stalled();
         }
         available
@@ -161,12 +177,14 @@ impl RequestMemory {
         let RequestState {
             connection,
             reserved,
+            admitted,
         } = &*self.0;
         let turn = reserved.turn.lock().take().map(|turn| turn.resource);
         let mut memory = reserved.response.lock().take().map(|it| it.resource);
         if turn.is_none() && memory.is_none() && bytes > UNCOUNTED_BYTES {
             memory = Some(self.take_available(bytes)?);
         }
+        drop(admitted.take_reserved(0));
         Some(HeldResponse {
             _memory: memory,
             _turn: turn,
@@ -196,7 +214,7 @@ impl RequestMemory {
             response.resource.shrink(bytes);
             return response.unread.progressed();
         }
-        let memory = connection.budget.clone().take_for_watch(bytes);
+        let memory = connection.account.budget().clone().take_for_watch(bytes);
         self.keep(memory, |reserved| &reserved.response).await;
     }
 

@@ -12,12 +12,12 @@ use sisyphus_resp::{
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::{
-    ConnectionLimits, OpenConnection, PortProtocol, ServerPort,
-    budget::{ConnectionBudget, UNCOUNTED_BYTES, UsedMemory},
+    ConnectionLimits, OpenConnection, PortProtocol, ServerPort, UNCOUNTED_BYTES,
     unread::UnreadResponse,
 };
 use crate::{
     env::task::{select, timeout, yield_now},
+    gateway::admission::{AdmittedRequest, ClientAccount, ConnectionBudget, UsedMemory},
     machine::{AuthenticatedUser, Caller},
 };
 
@@ -45,16 +45,24 @@ struct CommandMemory {
     used: UsedMemory,
 }
 
+impl ConnectionLimits {
+    /// Returns the share of one command.
+    fn command_budget(&self) -> ConnectionBudget {
+        let request = AdmittedRequest::current();
+        (self.admission).further_budget(request.as_ref().map(|it| &**it.account()))
+    }
+}
+
 #[async_trait]
 impl SharedBudget for ConnectionLimits {
     fn try_take(&self, bytes: usize) -> Option<Box<dyn MemoryGrant>> {
-        let budget = self.budget.connection();
+        let budget = self.command_budget();
         let used = budget.try_take(bytes)?;
         Some(Box::new(CommandMemory { budget, used }))
     }
 
     async fn take(&self, bytes: usize) -> Box<dyn MemoryGrant> {
-        let budget = self.budget.connection();
+        let budget = self.command_budget();
         let used = budget.clone().take(bytes).await;
         let used = self.unread.clone().make_room_for(used).await;
         Box::new(CommandMemory { budget, used })
@@ -87,8 +95,10 @@ impl PortProtocol for RespPort {
             }))
         });
         let connection = RespConnection::new(port.handler.server.clone(), certified);
+        name.inspect(|name| open.account.set_user(&name.0));
+        let served = serve(&mut stream, connection, &open);
         // An error means that the client has gone.
-        if serve(&mut stream, connection, &open).await.is_ok() && stream.shutdown().await.is_ok() {
+        if open.account.begin_all().scope(served).await.is_ok() && stream.shutdown().await.is_ok() {
             let _ = timeout(LINGER, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await;
         }
     }
@@ -110,7 +120,7 @@ async fn serve(
         let holds_memory = connection.holds_memory() || output.holds_memory();
         let progress = holds_memory.then(|| open.unread.begin(&open.activity));
         if !output.is_empty() {
-            send(stream, &mut output, progress.as_ref()).await?;
+            send(stream, &mut output, &open.account, progress.as_ref()).await?;
         }
         match need {
             ConnectionNeed::Close => return Ok(()),
@@ -134,11 +144,13 @@ async fn serve(
 async fn send(
     stream: &mut (impl AsyncWrite + Unpin),
     output: &mut RespOutput,
+    account: &Arc<ClientAccount>,
     progress: Option<&UnreadResponse>,
 ) -> io::Result<()> {
     let mut sent = 0;
     while let Some(chunk) = output.take_chunk() {
         for piece in chunk.chunks(PIECE_BYTES) {
+            let _unread = account.charge_output(piece.len());
             stream.write_all(piece).await?;
             progress.inspect(|progress| progress.progressed());
             sent += piece.len();

@@ -13,12 +13,15 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use tonic::{Status, codegen::http::HeaderMap};
 
-use super::{HeldResponse, RequestMemory, RequestState, budget::UNCOUNTED_BYTES};
-use crate::{api::etcd::with_reason, env::task::oneshot};
+use super::{HeldResponse, RequestMemory, RequestState, UNCOUNTED_BYTES};
+use crate::{
+    api::grpc::errors,
+    env::task::oneshot,
+    gateway::admission::{Charge, NO_MEMORY, overloaded},
+};
 
-/// The reason why a read is refused whose response has no memory.
-pub(crate) const NO_MEMORY: &str =
-    "no memory for the response: retry, or raise `message_bytes_max`";
+/// The size from which on a frame is charged until it is written, in bytes.
+const CHARGED_BYTES: usize = 2 << 10;
 
 /// The body of a response. The request is in progress as long as it exists.
 pub(crate) struct ResponseBody {
@@ -41,6 +44,18 @@ struct UnsentData {
     memory: HeldResponse,
 }
 
+/// Data in the buffers of a connection, with its memory.
+struct BufferedData {
+    bytes: Bytes,
+    _memory: Charge,
+}
+
+impl AsRef<[u8]> for BufferedData {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
 /// Returns true if the gRPC method at `path` reads keys or leases once, and never has an effect.
 pub(crate) fn is_plain_read(path: &str) -> bool {
     matches!(
@@ -55,8 +70,7 @@ pub(crate) fn is_plain_read(path: &str) -> bool {
 /// Returns the status of a call that was executed, and whose response has no memory.
 pub(crate) fn no_memory_for_response(is_read: bool) -> Status {
     if is_read {
-        let status = Status::resource_exhausted("etcdserver: too many requests");
-        return with_reason(status, NO_MEMORY);
+        return errors::of_request(overloaded(NO_MEMORY));
     }
     // RESOURCE_EXHAUSTED always means "no effect".
     Status::unavailable(
@@ -106,37 +120,39 @@ impl ResponseBody {
             Err(error) => Some(Err(error)),
         }
     }
-}
 
-impl Body for ResponseBody {
-    type Data = Bytes;
-    type Error = Status;
+    /// Moves the charge for the output of the request to a frame that the connection takes.
+    fn hand_over(&self, bytes: Bytes) -> Bytes {
+        let admitted = self.memory.admitted();
+        admitted.output().clear();
+        if bytes.len() < CHARGED_BYTES {
+            return bytes;
+        }
+        let _memory = admitted.account().charge_output(bytes.len());
+        Bytes::from_owner(BufferedData { bytes, _memory })
+    }
 
-    fn poll_frame(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let this = self.get_mut();
-        if let Some(slice) = this.next_slice() {
+    fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        if let Some(slice) = self.next_slice() {
             return Poll::Ready(Some(Ok(slice)));
         }
-        if this.is_refused {
+        if self.is_refused {
             return Poll::Ready(None);
         }
-        if let Some(failure) = &mut this.failure
+        if let Some(failure) = &mut self.failure
             && let Poll::Ready(failure) = Pin::new(failure).poll(cx)
         {
-            this.failure = None;
+            self.failure = None;
             if let Ok(status) = failure {
-                return Poll::Ready(this.end_with(status));
+                return Poll::Ready(self.end_with(status));
             }
         }
-        let next = ready!(Pin::new(&mut this.inner).poll_frame(cx));
-        if this.is_grpc
+        let next = ready!(Pin::new(&mut self.inner).poll_frame(cx));
+        if self.is_grpc
             && let Some(Ok(frame)) = &next
             && let Some(data) = frame.data_ref()
         {
-            this.memory.0.connection.traffic.sent(data.len());
+            self.memory.0.connection.traffic.sent(data.len());
         }
         let is_large = |frame: &Frame<Bytes>| {
             frame
@@ -147,16 +163,29 @@ impl Body for ResponseBody {
             Some(Ok(frame)) if is_large(&frame) => frame.into_data().unwrap_or_default(),
             other => return Poll::Ready(other),
         };
-        match this.memory.hold(data.len()) {
+        match self.memory.hold(data.len()) {
             Some(memory) => {
-                this.rest = Some(UnsentData {
+                self.rest = Some(UnsentData {
                     bytes: data,
                     memory,
                 });
-                Poll::Ready(this.next_slice().map(Ok))
+                Poll::Ready(self.next_slice().map(Ok))
             }
-            None => Poll::Ready(this.end_with(no_memory_for_response(this.is_read))),
+            None => Poll::Ready(self.end_with(no_memory_for_response(self.is_read))),
         }
+    }
+}
+
+impl Body for ResponseBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let next = self.poll_next(cx);
+        next.map_ok(|frame| frame.map_data(|data| self.hand_over(data)))
     }
 
     fn is_end_stream(&self) -> bool {

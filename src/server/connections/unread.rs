@@ -16,9 +16,12 @@ use std::{
 use parking_lot::Mutex;
 
 use super::slots::Activity;
-use crate::env::{
-    Clock,
-    task::{select, sleep},
+use crate::{
+    env::{
+        Clock,
+        task::{select, sleep},
+    },
+    gateway::admission::ClientAdmission,
 };
 
 /// The time without progress after which a response counts as stalled, in microseconds. It is shorter than the usual
@@ -29,6 +32,7 @@ const STALLED_US: u64 = 3_000_000;
 #[derive(Clone, Debug)]
 pub(super) struct UnreadResponses {
     table: Arc<Mutex<UnreadTable>>,
+    admission: ClientAdmission,
     clock: Clock,
 }
 
@@ -55,9 +59,10 @@ pub(super) struct UnreadResponse {
 }
 
 impl UnreadResponses {
-    pub fn new(clock: Clock) -> UnreadResponses {
+    pub fn new(admission: ClientAdmission, clock: Clock) -> UnreadResponses {
         UnreadResponses {
             table: Arc::default(),
+            admission,
             clock,
         }
     }
@@ -94,6 +99,7 @@ impl UnreadResponses {
                 if stall_us <= now_us {
                     tracing::warn!("closed a connection whose client does not read its response");
                     progress.connection.abort();
+                    self.admission.count_closed();
                     return false;
                 }
                 next_us = next_us.min(stall_us);

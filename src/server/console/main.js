@@ -4,7 +4,7 @@
 let refreshSoon = () => {};
 
 /** The views that are read when they are opened, with the functions that return their content. */
-const REPORTS = { prefixes: prefixTables, leases: leaseTable, users: userTables };
+const REPORTS = { prefixes: prefixTables, clients: clientTables, leases: leaseTable, users: userTables };
 
 const VIEWS = ["cluster", "keys", ...Object.keys(REPORTS)];
 

@@ -16,6 +16,7 @@
 //! | `keys.js`, `folders.js`, `value.js`, `editor.js`, `history.js`, `diff.js` | the list of keys; a key with its value, its history and its changes |
 //! | `leases.js`, `users.js` | the leases with their keys; the users, and the roles with their permissions |
 //! | `prefixes.js` | the largest and the busiest prefixes |
+//! | `clients.js` | the load of the members, and the busiest users and addresses |
 //! | `main.js` | navigation |
 //!
 //! Invariants:
@@ -32,7 +33,7 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use ring::digest::{SHA256, digest};
 
 /// The files of the script, in the order in which they define what the next ones use.
-const SCRIPT: [&str; 19] = [
+const SCRIPT: [&str; 20] = [
     include_str!("dom.js"),
     include_str!("format.js"),
     include_str!("api.js"),
@@ -51,6 +52,7 @@ const SCRIPT: [&str; 19] = [
     include_str!("leases.js"),
     include_str!("users.js"),
     include_str!("prefixes.js"),
+    include_str!("clients.js"),
     include_str!("main.js"),
 ];
 

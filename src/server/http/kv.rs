@@ -1,5 +1,7 @@
 //! Requests for one key. The body is the value, the ETag the revision.
 
+use std::{error::Error, io};
+
 use axum::{
     Extension, Json,
     body::Body,
@@ -22,7 +24,7 @@ use crate::{
     api::etcd::{BEHIND_ENTRIES, LEADER_HEARD_MS},
     gateway::WriteReply,
     machine::{Caller, KeyRange, KeyValue, Op, OpResult, Query, Txn},
-    node::Behind,
+    node::{Behind, RequestError},
     tls::explain,
     types::Revision,
 };
@@ -104,6 +106,17 @@ pub(super) async fn put(
     }
 }
 
+/// Returns the error of a body that was refused, or has not arrived in time.
+fn unreceived(error: axum::Error) -> HttpError {
+    let mut causes = std::iter::successors(error.source(), |cause| (*cause).source());
+    let refusal =
+        causes.find_map(|cause| cause.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref());
+    match refusal {
+        Some(refusal @ RequestError::Unavailable(_)) => refusal.clone().into(),
+        _ => HttpError::new(StatusCode::REQUEST_TIMEOUT, explain(&error)),
+    }
+}
+
 /// Reads a value of at most `most` bytes. If the client announces more, it is not received at all.
 async fn read_value(mut body: Body, most: usize) -> HttpResult<Bytes> {
     let too_large = || {
@@ -119,8 +132,7 @@ async fn read_value(mut body: Body, most: usize) -> HttpResult<Bytes> {
     let mut value = Vec::new();
     let mut pace = Pace::default();
     while let Some(frame) = body.frame().await {
-        let late = |error| HttpError::new(StatusCode::REQUEST_TIMEOUT, explain(&error));
-        let data = frame.map_err(late)?.into_data().unwrap_or_default();
+        let data = frame.map_err(unreceived)?.into_data().unwrap_or_default();
         if value.len() + data.len() > most {
             return Err(too_large());
         }

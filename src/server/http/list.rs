@@ -21,7 +21,7 @@ use super::{
 use crate::{
     connections::{HeldResponse, RequestMemory, UNCOUNTED_BYTES},
     env::task::spawn,
-    gateway::{Consistency, ReadReply},
+    gateway::{Consistency, ReadReply, admission::AdmittedRequest},
     machine::{Caller, KeyRange, Page, Query, RangeEnd},
     node::RequestError,
     pieces::{BodyClosed, PieceWriter},
@@ -80,7 +80,9 @@ pub(super) async fn list(
     let (revision, behind) = (first.revision, first.behind);
     let held = listing.hold(&first.page)?;
     let (pieces, body) = PieceWriter::new(Vec::new());
-    spawn(listing.send(first.page, held, pieces));
+    spawn(AdmittedRequest::inherit(
+        listing.send(first.page, held, pieces),
+    ));
     let mut response = Response::new(body);
     let headers = response.headers_mut();
     headers.insert(

@@ -79,7 +79,7 @@ pub(super) async fn report(
         report,
         query: uri.query().unwrap_or_default(),
         credentials: (headers.get(header::AUTHORIZATION))
-            .filter(|_| matches!(report, "config" | "traffic")),
+            .filter(|_| matches!(report, "config" | "traffic" | "clients")),
     };
     if report == "events" {
         overview::events_limit(&uri)?;
@@ -125,6 +125,7 @@ impl App {
             "events" => Json(self.timeline.events(overview::events_limit(uri)?)).into_response(),
             "charts" => Json(self.timeline.charts(&self.metrics)).into_response(),
             "traffic" => prefixes::traffic(self),
+            "clients" => Json(self.gateway.admission().busiest()).into_response(),
             _ => {
                 return Err(HttpError::new(
                     StatusCode::NOT_FOUND,
@@ -137,7 +138,7 @@ impl App {
     }
 
     fn own_health(&self) -> HealthReport {
-        let mut report = self.gateway.known_health(self.health.facts());
+        let mut report = self.gateway.known_health(self.health.facts(&self.gateway));
         self.timeline.add_ages(&mut report, self.gateway.wall_ms());
         report
     }

@@ -6,6 +6,7 @@ use hyper::body::Body as _;
 use super::error::HttpResult;
 use crate::{
     connections::{NO_MEMORY, RequestMemory},
+    gateway::admission::overloaded,
     node::RequestError,
 };
 
@@ -23,5 +24,5 @@ pub(super) async fn reserve_response(request: Request, next: Next) -> HttpResult
 
 /// Returns the error of a read whose response has no memory.
 pub(super) fn no_memory() -> RequestError {
-    RequestError::Unavailable(NO_MEMORY.to_owned())
+    overloaded(NO_MEMORY)
 }

@@ -11,7 +11,7 @@
 //! | `GET /metrics` `GET /v1/status` | Prometheus metrics; the node's state as JSON |
 //! | `GET /v1/health` `GET /v1/events` | the health and the latest events of the cluster, see `overview` |
 //! | `GET /v1/config` `GET /v1/prefixes` | the configuration with which the node runs; the largest prefixes; for administrators |
-//! | `GET /v1/members/{id}/…` | the metrics, status, health, events, charts, configuration or traffic of any member, see `members` |
+//! | `GET /v1/members/{id}/…` | the metrics, status, health, events, charts, configuration, traffic or clients of any member, see `members` |
 //! | `GET /health` `GET /version` | health and version as etcd reports them |
 //! | `POST /v3/…` | etcd's JSON API, see [`json`](super::json) |
 //! | `GET /ui` | the console, see [`console`](super::console) |
@@ -171,6 +171,7 @@ impl App {
             .route("/v1/members/{id}/charts", get(members::report))
             .route("/v1/members/{id}/config", get(members::report))
             .route("/v1/members/{id}/traffic", get(members::report))
+            .route("/v1/members/{id}/clients", get(members::report))
             .route("/v1/members/{id}/status", get(members::report))
             .route("/v1/members/{id}/health", get(members::report))
             .route("/v1/members/{id}/metrics", get(members::report))

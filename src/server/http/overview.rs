@@ -9,7 +9,7 @@ use super::{App, error::HttpResult, request::Params};
 use crate::timeline::{ClusterEvent, EventList};
 
 pub(super) async fn health(State(app): State<App>) -> impl IntoResponse {
-    let own = app.gateway.health(app.health.facts());
+    let own = app.gateway.health(app.health.facts(&app.gateway));
     let (mut report, others) = join(own, app.ask_others("health", "")).await;
     app.timeline.add_ages(&mut report, app.gateway.wall_ms());
     report.complete(others);

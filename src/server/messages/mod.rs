@@ -34,7 +34,7 @@ use crate::{
     api::{
         access::Need,
         auth::{Authenticator, Credentials},
-        etcd::{not_done, with_reason},
+        etcd::not_done,
         grpc::{credentials_in, errors},
     },
     gateway::Gateway,
@@ -121,9 +121,10 @@ impl MessageAdmission {
         if is_charged {
             return Ok(());
         }
-        let status = Status::resource_exhausted("etcdserver: too many requests");
         let reason = "no memory for the request: retry, or raise `message_bytes_max`";
-        Err(not_done(with_reason(status, reason)))
+        Err(errors::of_request(
+            self.memory.admitted().account().refuse(reason),
+        ))
     }
 
     /// Waits for the first memory of the request. False if it is not available in time. Errors: the caller has not logged

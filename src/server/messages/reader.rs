@@ -112,6 +112,9 @@ impl MessageReader {
         if length > self.bytes_max() {
             return Err(too_large(self.bytes_max()));
         }
+        if !self.is_stream {
+            self.memory().announce(length).map_err(errors::of_request)?;
+        }
         let data = match prefix[0] {
             PLAIN => self.receive(length, length).await?,
             COMPRESSED if self.is_gzip => Box::pin(self.receive_gzip(length)).await?,

@@ -8,12 +8,12 @@ use prometheus_client::{
 };
 
 use super::encode::gauges;
-use crate::gateway::health::{CertificateExpiry, FindingKind, HealthReport};
+use crate::gateway::health::{FindingKind, HealthReport, ProcessFacts};
 
-/// Encodes a report, and the ends of the node's certificates.
+/// Encodes a report, the node's ceilings, and the ends of its certificates.
 pub(super) fn encode(
     report: &HealthReport,
-    certificates: &[CertificateExpiry],
+    process: &ProcessFacts,
     encoder: &mut DescriptorEncoder<'_>,
 ) -> fmt::Result {
     let help = "Findings of each kind in this node's health report";
@@ -34,7 +34,26 @@ pub(super) fn encode(
         "shard",
         (report.shards.iter()).map(|it| (it.shard, it.silent.len() as u64)),
     )?;
-    let first_end = certificates.iter().map(|it| it.expires_s).min();
+    let ceilings = || process.ceilings.iter();
+    gauges(
+        encoder,
+        (
+            "sisyphus_ceiling_used",
+            "Amount of something that has a limit",
+        ),
+        "ceiling",
+        ceilings().map(|it| (it.name, it.used)),
+    )?;
+    gauges(
+        encoder,
+        (
+            "sisyphus_ceiling_limit",
+            "Amount beyond which this node refuses more",
+        ),
+        "ceiling",
+        ceilings().map(|it| (it.name, it.limit)),
+    )?;
+    let first_end = process.certificates.iter().map(|it| it.expires_s).min();
     let metric = encoder.encode_descriptor(
         "sisyphus_certificate_expiry_timestamp_seconds",
         "Time at which the first of this node's certificates expires, in seconds since 1970; 0 without certificates",

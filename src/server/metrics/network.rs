@@ -34,7 +34,37 @@ impl Collector for ClientCollector {
             "Memory for large requests and responses",
             self.0.used_bytes() as u64,
         )?;
+        let load = self.0.admission.load();
         for (name, help, value) in [
+            (
+                "sisyphus_admission_waiting",
+                "Requests and connections that wait for their turn or for memory",
+                load.waiting,
+            ),
+            (
+                "sisyphus_admission_held_bytes",
+                "Memory of connections, streams, watches and small messages",
+                load.held_bytes,
+            ),
+            (
+                "sisyphus_admission_allowance_bytes",
+                "That memory from which on connections above their share are refused",
+                load.held_bytes_max,
+            ),
+        ] {
+            gauge(&mut encoder, name, help, value)?;
+        }
+        for (name, help, value) in [
+            (
+                "sisyphus_admission_refusals",
+                "Requests that were refused because of the load",
+                load.refused,
+            ),
+            (
+                "sisyphus_admission_closed_connections",
+                "Connections that were closed because of their memory",
+                load.closed,
+            ),
             (
                 "etcd_network_client_grpc_received_bytes",
                 "Bytes of messages from gRPC clients",

@@ -49,9 +49,9 @@ impl Collector for StateCollector {
         node(&status, &mut encoder)?;
         build_info(&self.cluster, &mut encoder)?;
         shards::encode(&status, &mut encoder)?;
-        let process = self.process.facts();
+        let process = self.process.facts(&self.gateway);
         let report = self.gateway.known_health(process.clone());
-        health::encode(&report, &process.certificates, &mut encoder)?;
+        health::encode(&report, &process, &mut encoder)?;
         match &shards::as_one(&status) {
             Some(shard) => {
                 raft(shard, &mut encoder)?;

@@ -168,6 +168,7 @@ pub const FIELDS: &[(&str, &[SettingField])] = &[
         field("startup.listen_metrics_urls", List, "URLs to listen on for probes and metrics, instead of `listen.metrics`"),
         field("startup.host_whitelist", List, "Host names that HTTP requests without TLS may have [default: all]"),
         field("startup.max_txn_ops", Number, "Maximum number of conditions, and of operations in each branch, of a transaction [default: 128]"),
+        field("startup.quota_bytes", Number, "Size of the store above which the health report warns; nothing is refused [default: none]"),
         field("startup.compaction_interval_ms", Number, "Milliseconds before the first automatic compaction, and between two [default: by `history`]"),
         field("security.auto_tls", Switch, "Generate a self-signed certificate into the files for clients, and verify no certificate on that port, as etcd's --auto-tls"),
         field("security.peer_auto_tls", Switch, "The same for peers, as etcd's --peer-auto-tls"),

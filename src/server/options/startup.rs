@@ -50,6 +50,8 @@ pub struct StartupOptions {
     /// The memory budget that applies to this process, in bytes; `None` if it has none.
     #[serde(skip)]
     pub memory_budget: Option<u64>,
+    /// The size of the store from which on the health report warns, in bytes. Nothing is refused.
+    pub quota_bytes: Option<NonZero<u64>>,
     /// False turns etcd's JSON API off.
     pub json_api: Option<bool>,
     /// True if the common name of a client's certificate does not identify a user.

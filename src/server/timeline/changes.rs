@@ -79,7 +79,7 @@ impl ObservedCluster {
                 && placed.report.membership.voters == nodes;
             (shard, PlaceView { nodes, is_reached })
         });
-        let process = observed.process.facts();
+        let process = observed.process.facts(gateway);
         ObservedCluster {
             node: host.id().0,
             time_ms: gateway.wall_ms(),

@@ -1,6 +1,6 @@
 //! gRPC calls whose headers and frames a test chooses.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use h2::{
@@ -76,7 +76,12 @@ impl RawCall {
 
     /// Returns the next response. Errors: the call has ended with this status, which may be OK.
     pub async fn next<M: Message + Default>(&mut self) -> Result<M, Status> {
-        let message = timeout(TIMEOUT, self.receive()).await;
+        self.next_within(TIMEOUT).await
+    }
+
+    /// Does the same for a response that may take so long.
+    pub async fn next_within<M: Message + Default>(&mut self, time: Duration) -> Result<M, Status> {
+        let message = timeout(time, self.receive()).await;
         let message = message.expect("the server responds in time")?;
         Ok(framing::decode(&message).unwrap())
     }

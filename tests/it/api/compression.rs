@@ -154,7 +154,13 @@ async fn without_memory_resource_exhausted_means_no_effect() {
     };
     let mut unread = send(RANGE, &[], framing::encode(&range()).unwrap()).await;
     unread.accepted().await.unwrap();
-    let mut read = send(RANGE, &[], framing::encode(&range()).unwrap()).await;
+    // A read waits for memory until its deadline.
+    let mut read = send(
+        RANGE,
+        &[("grpc-timeout", "500m")],
+        framing::encode(&range()).unwrap(),
+    )
+    .await;
     let refused = read.next::<RangeResponse>().await.unwrap_err();
     assert_eq!(refused.code(), Code::ResourceExhausted);
     let replace = PutRequest {

@@ -75,6 +75,9 @@ async fn a_reload_keeps_the_login_and_prefixes_are_for_administrators() {
     page.click("Log out").await;
     log_in(&mut page, "root").await;
     page.wait_for("Largest").await;
+    page.click("Clients").await;
+    page.wait_for("Busiest users").await;
+    page.wait_for("127.0.0.1").await;
     assert_no_error(&mut page).await;
 }
 

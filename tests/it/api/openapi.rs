@@ -14,7 +14,7 @@ use crate::api::{
 const METHODS: [&str; 4] = ["get", "put", "post", "delete"];
 
 /// Requests with their expected status, in an order in which they work: request line, header, body.
-const REQUESTS: [(&str, &str, &str, u16); 46] = [
+const REQUESTS: [(&str, &str, &str, u16); 47] = [
     ("PUT /v1/kv/a%2Fb", "", "value", 200),
     ("PUT /v1/kv/%FF", "if-none-match: *", "\0", 200),
     ("PUT /v1/kv/%FF", "if-none-match: *", "", 412),
@@ -56,6 +56,7 @@ const REQUESTS: [(&str, &str, &str, u16); 46] = [
     ("GET /v1/members/1/charts", "", "", 200),
     ("GET /v1/members/1/config", "", "", 200),
     ("GET /v1/members/1/traffic", "", "", 200),
+    ("GET /v1/members/1/clients", "", "", 200),
     ("GET /v1/members/1/status", "", "", 200),
     ("GET /v1/members/1/metrics", "", "", 200),
     ("GET /v1/members/9/status", "", "", 404),

@@ -27,7 +27,7 @@ async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
 }
 
 /// Waits until the log of a node contains a text.
-async fn logged(cluster: &Cluster, at: usize, text: &str) {
+pub async fn logged(cluster: &Cluster, at: usize, text: &str) {
     wait_until(text, || cluster.log(at).contains(text)).await;
 }
 

@@ -238,6 +238,7 @@ fn a_file_replaces_flags_and_variables_and_everything_ignored_is_logged() {
         (&json!("7.etcd"), &json!("1h"))
     );
     assert_eq!(config["limits"]["slow_request_ms"], 2_000);
+    assert_eq!(config["startup"]["quota_bytes"], 8_000_000_000_u64);
     for warned in [
         "ETCD_DATA_DIR",
         "ETCD_NONSENSE",

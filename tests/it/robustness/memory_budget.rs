@@ -271,7 +271,8 @@ async fn a_value_without_memory_is_refused_before_its_status_is_sent() {
     for line in ["GET /v1/kv/a", "GET /get?key=a"] {
         let refused = loop {
             assert!(unread.len() < 50, "the responses take no memory");
-            let stream = begin_head(to, line, &[], 0).await;
+            // The read gives up before the unread responses count as stalled, and are dropped.
+            let stream = begin_head(to, line, &["sisyphus-timeout-ms: 1000"], 0).await;
             let mut status = *b"HTTP/1.1 000";
             stream.peek(&mut status).await.unwrap();
             if status != *b"HTTP/1.1 200" {

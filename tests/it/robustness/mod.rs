@@ -14,6 +14,7 @@ mod earlier_releases;
 mod memory;
 mod memory_budget;
 mod output;
+mod overload;
 mod pipes;
 mod rivals;
 mod slow_requests;

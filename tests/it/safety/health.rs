@@ -58,6 +58,9 @@ async fn command_console_and_alerts_agree_in_each_state() {
         "frequent-elections",
         "memory-high",
         "open-files-high",
+        "overloaded",
+        "near-ceiling",
+        "above-quota",
     ];
     assert!(!is_complete || unseen == expected, "{unseen:?}");
 }

@@ -10,6 +10,7 @@
 //! * [`schema`]: requests and responses; `generate`: the next operation of a client. A test compares what is generated
 //!   with the `.proto` files.
 //! * `attribution`: the call that a command in the log belongs to.
+//! * `connections`: the accounts of the calls in the admission of a node.
 //! * `identity`: the metadata of a write that takes effect once.
 //! * `services`: the handlers of a node; `redis`, `redis_pool`: its Redis front end, and the memory budget of that.
 //!
@@ -20,6 +21,8 @@
 
 #[cfg(madsim)]
 mod attribution;
+#[cfg(madsim)]
+mod connections;
 mod generate;
 #[cfg(madsim)]
 mod identity;
@@ -38,6 +41,7 @@ use sisyphus::types::WriteIdentity;
 #[cfg(madsim)]
 pub(crate) use self::{
     attribution::{current_call, on_behalf_of},
+    connections::{CallerConnection, CallerConnections},
     generate::{ClientMemory, OperationDraws},
     identity::with_identity,
     redis::{COMMAND_TIMEOUT, RedisFrontEnd},
@@ -102,4 +106,10 @@ impl fmt::Display for ApiOperation {
         let mut further = self.further.iter();
         further.try_for_each(|(ms, message)| write!(f, "; after {ms} ms {message}"))
     }
+}
+
+/// Returns the memory budget of the nodes in bytes, in a run in which a few calls exhaust it.
+pub fn small_memory_budget() -> Option<u64> {
+    let bytes = sisyphus::env::rare::bound("the memory budget", usize::MAX, 256 << 10);
+    (bytes < usize::MAX).then_some(bytes as u64)
 }

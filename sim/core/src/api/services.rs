@@ -25,13 +25,14 @@ use tonic::{
     },
 };
 
-use super::{ApiRequest, ApiResponse, RedisFrontEnd};
+use super::{ApiRequest, ApiResponse, CallerConnections, RedisFrontEnd};
 
 /// The services of one process.
 pub(crate) struct Services {
     pub gateway: Gateway,
     /// The Redis front end, in runs with such clients.
     pub redis: Option<RedisFrontEnd>,
+    pub connections: CallerConnections,
     pub kv: KvService,
     pub auth: AuthService,
     pub cluster: ClusterService,
@@ -49,10 +50,12 @@ impl Services {
         directory: Directory,
         stopping: sisyphus::env::watch::Receiver<bool>,
         redis: Option<RedisFrontEnd>,
+        connections: CallerConnections,
     ) -> Self {
         Services {
             gateway,
             redis,
+            connections,
             kv: KvService::new(frontend.clone()),
             auth: AuthService::new(frontend.clone()),
             cluster: ClusterService::new(frontend.clone(), directory),

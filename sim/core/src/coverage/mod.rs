@@ -20,7 +20,7 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 126] = [
+pub const PROBES: [&str; 134] = [
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
@@ -147,6 +147,14 @@ pub const PROBES: [&str; 126] = [
     "the replicas of a dead node were rebuilt",
     "the events of a shard on another node had left its memory",
     "a range ended before its limit",
+    "a deletion was too large for memory",
+    "a part of a deletion was flushed",
+    "the events of a revision were read in parts",
+    "a client waited for its turn",
+    "a connection above its share was refused",
+    "a read waited for its memory",
+    "a large read was slowed for lack of memory",
+    "a connection was closed for its memory",
 ];
 
 /// Rare events that may need more than 2,000 runs.

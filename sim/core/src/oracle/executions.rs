@@ -24,6 +24,8 @@ pub struct Execution {
     pub revision: Revision,
     /// Its log time in milliseconds.
     pub log_time_ms: u64,
+    /// Its cluster version.
+    pub version: u32,
     /// Its members.
     pub membership: Membership,
     /// The slots of the data shards, if it is the system group of a cluster that has been split.
@@ -47,6 +49,7 @@ impl Execution {
                 .and_then(|it| it.as_ref().err().cloned()),
             revision: machine.revision(),
             log_time_ms: machine.log_time_ms(),
+            version: machine.version(),
             membership: machine.membership().clone(),
             shards: reader.slot_map(),
             has_handed_over: reader.with_order(|order| order.has_founded_shards()) == Some(true),

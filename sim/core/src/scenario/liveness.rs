@@ -75,6 +75,7 @@ impl World {
         Box::pin(self.check_outage()).await?;
         Box::pin(self.check_health(&Ailments::default())).await?;
         self.finish_calls().await?;
+        self.check_admission().await?;
         self.check_redis().await?;
         if self.plan.idle_hours > 0 {
             self.stay_idle().await?;

@@ -10,7 +10,12 @@ use std::{
     time::Duration,
 };
 
-use sisyphus::{api::auth::CommonName, gateway::SHARD, rng::Rng, types::NodeId};
+use sisyphus::{
+    api::auth::CommonName,
+    gateway::{SHARD, admission::AdmittedRequest},
+    rng::Rng,
+    types::NodeId,
+};
 use tokio::{
     sync::mpsc,
     time::{sleep, timeout},
@@ -26,7 +31,8 @@ use super::{
 };
 use crate::{
     api::{
-        ApiOperation, ApiRequest, ApiResponse, Credential, Services, on_behalf_of, with_identity,
+        ApiOperation, ApiRequest, ApiResponse, CallerConnection, Credential, Services,
+        on_behalf_of, small_memory_budget, with_identity,
     },
     oracle::{
         Violation,
@@ -40,6 +46,9 @@ const LEADER_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The number of checks in a row without a leader by which such a call must have ended.
 const LEADERLESS_CHECKS: u32 = 5;
+
+/// The share of the calls that have a connection of their own.
+const APART: f64 = 0.2;
 
 /// The longest time for which a client does not read a stream, in milliseconds.
 const UNREAD_MS_MAX: u64 = 100;
@@ -72,10 +81,14 @@ impl CallHandler {
     ) -> Option<Result<ApiResponse, Status>> {
         self.begin();
         let mut last = None;
+        // A client that is owed service has a connection of its own.
+        let is_apart = self.world.is_healed() || self.rng.fork("connection").chance(APART);
+        let (connection, closed) = self.services.connections.of_call(self.id, is_apart);
         tokio::select! {
             biased;
             () = cancelled => {}
-            () = on_behalf_of(self.id, self.execute(&mut last)) => {}
+            () = closed => {}
+            () = on_behalf_of(self.id, self.execute(&connection, &mut last)) => {}
             () = self.check_leader() => {}
         }
         self.tell(CallEvent::Ended);
@@ -129,13 +142,25 @@ impl CallHandler {
         with_identity(request, operation.identity)
     }
 
-    async fn execute(&self, last: &mut Option<Result<ApiResponse, Status>>) {
-        let result = match self.operation.request.is_stream() {
-            false => Box::pin(self.services.call(self.request())).await,
-            true => match Box::pin(self.stream(last)).await {
-                Ok(()) => return,
-                Err(status) => Err(status),
-            },
+    async fn execute(
+        &self,
+        connection: &CallerConnection,
+        last: &mut Option<Result<ApiResponse, Status>>,
+    ) {
+        let result = match self.admit(connection) {
+            Err(status) => Err(status),
+            Ok(admitted) if self.operation.request.is_stream() => {
+                match Box::pin(admitted.clone().scope(self.stream(&admitted, last))).await {
+                    Ok(()) => return,
+                    Err(status) => Err(status),
+                }
+            }
+            Ok(admitted) => {
+                let call = admitted.clone().scope(self.services.call(self.request()));
+                let result = Box::pin(call).await;
+                self.answer(result, last);
+                return self.keep_response(&admitted, last.as_ref()).await;
+            }
         };
         self.answer(result, last);
     }
@@ -159,7 +184,11 @@ impl CallHandler {
     }
 
     /// Sends the messages of a stream, and reads the responses. Errors: the status that ends the stream.
-    async fn stream(&self, last: &mut Option<Result<ApiResponse, Status>>) -> Result<(), Status> {
+    async fn stream(
+        &self,
+        admitted: &AdmittedRequest,
+        last: &mut Option<Result<ApiResponse, Status>>,
+    ) -> Result<(), Status> {
         let operation = &self.operation;
         let (sender, messages) = mpsc::channel(1 + operation.further.len());
         let mut responses = self.services.open(self.request(), messages).await?;
@@ -190,6 +219,7 @@ impl CallHandler {
         let read = pin!(async {
             let mut link = self.link.as_ref().map(|link| link.fork("responses"));
             while let Some(response) = self.next_response(&mut responses).await {
+                admitted.output().clear();
                 self.answer(Ok(response?), last);
                 self.carry(&mut link, CallDirection::ToClient).await;
                 if rng.chance(0.1) && !self.world.is_healed() {
@@ -231,6 +261,8 @@ impl CallHandler {
         let delay_max = match self.operation.request {
             // The events of shards may come from other nodes, and wait for all leaders.
             _ if plan.shards > 1 => None,
+            // A lack of memory slows the reading of events.
+            _ if small_memory_budget().is_some() => None,
             ApiRequest::Watch(_) if !plan.faults.iter().any(slows_nodes) => Some(WATCH_DELAY_MAX),
             // `buggify` turns reads away.
             ApiRequest::Observe(_) if plan.faults.is_empty() && !plan.buggify => {
@@ -283,7 +315,7 @@ impl CallHandler {
         self.violate("API", "continues although its node has no leader");
     }
 
-    fn violate(&self, oracle: &'static str, what: &str) {
+    pub(super) fn violate(&self, oracle: &'static str, what: &str) {
         if !self.world.plan.beyond && self.world.server(self.node).is_some() {
             let what = format!("on {}, `{}` {what}", self.node, self.operation);
             self.world.report(Violation::new(oracle, what));

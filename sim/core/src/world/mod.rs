@@ -35,6 +35,7 @@
 //! Everything runs on one thread, on madsim's virtual time. No lock is held while the product is called, except the
 //! monitor's, and the monitor never calls the product.
 
+mod admission;
 mod api_client;
 mod api_handler;
 mod backups;

@@ -39,7 +39,7 @@ use super::{
     peer_ports::PeerPortClient,
 };
 use crate::{
-    api::{RedisFrontEnd, Services},
+    api::{CallerConnections, RedisFrontEnd, Services},
     draw::{Stream, draw},
     server::{AcceptedStreams, EnteredNode, forked, open_streams},
 };
@@ -265,7 +265,17 @@ impl Process {
             .then(|| RedisFrontEnd::new(gateway, auth.clone(), &self.clock, &self.rng));
         let cluster = config.cluster_id();
         let frontend = Frontend::new(gateway.clone(), auth, cluster, node, &config.limits);
-        let services = Services::new(gateway.clone(), frontend, directory, stopping, redis);
+        let weak = Arc::downgrade(world);
+        let is_healed = move || weak.upgrade().is_none_or(|world| world.is_healed());
+        let connections = CallerConnections::new(gateway, self.rng.fork("memory"), is_healed);
+        let services = Services::new(
+            gateway.clone(),
+            frontend,
+            directory,
+            stopping,
+            redis,
+            connections,
+        );
         let services = Arc::new(services);
         world.with_node(node, |state| {
             state.service = Some(services.clone());

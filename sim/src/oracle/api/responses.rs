@@ -3,7 +3,10 @@
 use sisyphus::{
     cluster::Roster,
     machine::{Access, KeyRange, Request},
-    rpc::{etcd::is_not_done, proto::etcdserverpb as pb},
+    rpc::{
+        etcd::{TOO_MANY_REQUESTS, is_not_done},
+        proto::etcdserverpb as pb,
+    },
 };
 use sisyphus_sim_core::{
     api::{ApiRequest, ApiResponse},
@@ -95,7 +98,9 @@ impl ApiOracles {
             Code::Internal => !self.is_calm && !is_not_done(status),
             Code::DeadlineExceeded => true,
             Code::ResourceExhausted => {
-                self.may_be_full && says("space") || says("backups are in progress")
+                self.may_be_full && says("space")
+                    || says("backups are in progress")
+                    || !self.is_calm && says(TOO_MANY_REQUESTS) && is_not_done(status)
             }
             Code::FailedPrecondition => {
                 says("needs cluster version") || says("the data of a lone survivor")

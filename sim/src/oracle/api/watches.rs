@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use sisyphus::{
     machine::{Access, AuthError, KeyRange, RangeEnd},
+    rpc::etcd::TOO_MANY_REQUESTS,
     rpc::proto::{
         etcdserverpb::{self as pb, watch_request::RequestUnion},
         mvccpb,
@@ -16,6 +17,7 @@ use sisyphus::{
 };
 use sisyphus_sim_core::{
     api::ApiResponse,
+    api::small_memory_budget,
     oracle::{OracleResult, Violation},
     trace::{describe_api_message, describe_difference},
 };
@@ -196,6 +198,9 @@ impl WatchStream {
             valid.for_each(|reason| {
                 *reason = "mvcc: duplicate watch ID provided on the WatchStream".to_owned()
             });
+        }
+        if small_memory_budget().is_some() && found.cancel_reason == TOO_MANY_REQUESTS {
+            reasons.push(TOO_MANY_REQUESTS.to_owned());
         }
         let reason = reasons
             .iter()

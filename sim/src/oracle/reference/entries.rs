@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use sisyphus::{
     gateway::SHARD,
-    machine::{Caller, Command, KeyValue, Op, Refusal, Reply, Request, SlotMap, Txn},
+    machine::{Caller, Command, KeyValue, Op, Refusal, Reply, Request, SlotMap, Txn, VERSION},
     types::{LogPosition, Revision, ShardId},
 };
 use sisyphus_sim_core::trace::request_name;
@@ -40,6 +40,8 @@ pub struct ExecutedCommand {
     pub group: ShardId,
     /// The log time from which its lifetimes count, in milliseconds.
     pub log_time_ms: u64,
+    /// The cluster version whose limits apply to it.
+    pub version: u32,
     /// The refusal of the server. The model follows it only where it has no rule of its own.
     pub refusal: Option<Refusal>,
 }
@@ -53,12 +55,22 @@ impl ReferenceStore {
                 data: data.clone(),
                 group: SHARD,
                 log_time_ms,
+                version: self.last_version(),
                 refusal: None,
             },
             writes: Vec::new(),
             sharded: None,
         };
         self.apply_entry(entry, |_, _| ())
+    }
+
+    /// Returns the cluster version after the last entry; the newest one before the first.
+    fn last_version(&self) -> u32 {
+        let mut versions = self.steps.iter().filter_map(|step| match step {
+            ReferenceStep::Entry(entry) => Some(entry.command.version),
+            _ => None,
+        });
+        versions.next_back().unwrap_or(VERSION)
     }
 
     /// Applies an entry unless the store has it, and shows the store after each of its commands. Errors: a skipped entry, a

@@ -7,7 +7,7 @@ use sisyphus::{
     env::rare,
     machine::{
         Compare, KeyRange, KeyValue, Op, OpResult, Page, Query, RangeEnd, Refusal, Relation, Reply,
-        Selection, SortBy, Target, Txn,
+        Selection, SortBy, Target, Txn, since,
     },
 };
 
@@ -119,8 +119,16 @@ impl Evaluator<'_> {
                 keys,
                 want_previous,
             } => {
-                let mut previous = self.present(keys)?;
+                let (mut previous, stored) = self.present(keys);
                 let deleted = previous.len() as u64;
+                self.count_reads(
+                    stored
+                        - if self.counts_deletions() {
+                            0
+                        } else {
+                            previous.len()
+                        },
+                )?;
                 let first = self.changes.len();
                 previous
                     .iter()
@@ -169,7 +177,11 @@ impl Evaluator<'_> {
 
     fn range(&mut self, query: &Query, selection: &Selection) -> Result<OpResult, Refusal> {
         let found = match query.revision {
-            0 => self.present(&query.keys)?,
+            0 => {
+                let (found, stored) = self.present(&query.keys);
+                self.count_reads(stored)?;
+                found
+            }
             past => {
                 let found = self
                     .moment
@@ -222,26 +234,33 @@ impl Evaluator<'_> {
         Ok(())
     }
 
-    /// Reads the keys of a range, with the changes so far.
-    fn present(&mut self, keys: &KeyRange) -> Result<Vec<KeyValue>, Refusal> {
+    /// Returns true if deleted keys count as changes and as reads.
+    fn counts_deletions(&self) -> bool {
+        (self.moment.next).is_some_and(|next| next.version < since::UNLIMITED_DELETIONS)
+    }
+
+    /// Reads the keys of a range, with the changes so far. Also returns the number of stored ones.
+    fn present(&self, keys: &KeyRange) -> (Vec<KeyValue>, usize) {
         let stored = self.moment.store.range(keys, self.moment.revision());
         let mut present: BTreeMap<Bytes, Option<KeyValue>> = stored
             .map(|kv| (kv.key.clone(), Some(kv.clone())))
             .collect();
-        self.count_reads(present.len())?;
+        let stored = present.len();
         present.extend(
             self.changes
                 .iter()
                 .filter(|(key, _)| is_inside(key, keys))
                 .cloned(),
         );
-        Ok(present.into_values().flatten().collect())
+        (present.into_values().flatten().collect(), stored)
     }
 
     fn change(&mut self, key: &Bytes, kv: Option<KeyValue>) -> Result<(), Refusal> {
         let keys_max = rare::bound("the changes of a transaction", 1 << 20, 2) as u64;
         self.changes.push((key.clone(), kv));
-        let fits = self.changes.len() as u64 <= keys_max;
+        let is_counted =
+            |(_, kv): &&(Bytes, Option<KeyValue>)| kv.is_some() || self.counts_deletions();
+        let fits = self.changes.iter().filter(is_counted).count() as u64 <= keys_max;
         fits.then_some(())
             .ok_or(Refusal::TooManyChanges { keys_max })
     }

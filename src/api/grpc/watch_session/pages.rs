@@ -7,7 +7,7 @@ use crate::{
         watch_events::{PagePart, PageParts, fitting, fragment_len},
     },
     env::rare,
-    machine::{EventPage, RangeEnd},
+    machine::{QueryError, RangeEnd, WatchPage},
     node::RequestError,
     proto::{etcdserverpb::WatchResponse, mvccpb::Event},
 };
@@ -18,53 +18,70 @@ const SMALL_BYTES: usize = 4 << 10;
 /// The memory from which a response may be too large for the smallest budget, in bytes.
 const LARGE_BYTES: usize = 4 << 20;
 
+/// The reason why a part of a page cannot be sent.
+enum PartError {
+    /// Its events cannot be read.
+    Read(QueryError),
+    /// The node cannot hold it.
+    TooLarge(RequestError),
+}
+
 impl WatchSession {
     /// Sends a page of a watch, in as many responses as it needs.
-    pub(super) async fn send_page(&mut self, id: i64, page: EventPage) -> Step {
+    pub(super) async fn send_page(&mut self, id: i64, page: WatchPage) -> Step {
         let watch = self.watches.get_mut(&id).expect("a page has a watch");
         let has_fragments = watch.has_fragments;
-        if watch.range.keys.end == RangeEnd::Single && !page.events.is_empty() {
-            // Its shard may be ahead of what stale reads show.
-            self.frontend.gateway.has_replied(page.through);
-        }
+        let through = page.through;
         let mut parts = PageParts::new(page, &watch.range, watch.has_previous, has_fragments);
+        if let Err(error) = parts.read_on(&self.reader).await {
+            return self.end_watch_for(id, error).await;
+        }
+        if watch.range.keys.end == RangeEnd::Single && !parts.is_empty() {
+            // Its shard may be ahead of what stale reads show.
+            self.frontend.gateway.has_replied(through);
+        }
         watch.is_active |= !parts.is_empty();
         let mut part = PagePart::default();
         while !parts.is_empty() {
+            if let Some(admitted) = self.admitted.as_ref().filter(|_| parts.may_be_large()) {
+                // A stream whose client lags reads nothing further.
+                self.drain().await?;
+                admitted.await_room().await;
+            }
             if let Err(error) = self.fill(&mut parts, &mut part, has_fragments).await? {
-                drop(part);
-                return self.end_watch(id, &format!("etcdserver: {error}")).await;
+                let follows_fragment = std::mem::take(&mut part).is_fragment;
+                return match error {
+                    // Some clients would take the end of the watch for the last fragment.
+                    PartError::Read(error) if follows_fragment => self.fail(error).await,
+                    PartError::Read(error) => self.end_watch_for(id, error).await,
+                    PartError::TooLarge(error) => {
+                        self.end_watch(id, 0, &format!("etcdserver: {error}")).await
+                    }
+                };
             }
             self.send_part(id, &mut part, has_fragments).await?;
             if !parts.is_empty() && !part.is_fragment {
                 rare::probe("previous values divided a page of events");
                 let keys = &self.watches[&id].range.keys;
                 if let Err(error) = self.reader.settings().auth.check_read(&self.caller, keys) {
-                    return self.end_watch(id, &errors::watch_denial(error)).await;
+                    return self.end_watch(id, 0, &errors::watch_denial(error)).await;
                 }
             }
         }
         Ok(())
     }
 
-    async fn end_watch(&mut self, id: i64, reason: &str) -> Step {
-        self.cursors.remove(id);
-        self.watches.remove(&id);
-        self.cancelled(id, 0, reason).await
-    }
-
-    /// Reads the next part of a page. An oversized one has all the memory that it can get, until its size is known. The
-    /// inner error: the node cannot hold the part.
+    /// Reads the next part of a page. An oversized one has all the memory that it can get, until its size is known.
     async fn fill(
         &self,
         parts: &mut PageParts,
         part: &mut PagePart,
         has_fragments: bool,
-    ) -> Result<Result<(), RequestError>, StreamEnded> {
+    ) -> Result<Result<(), PartError>, StreamEnded> {
         loop {
             let is_complete = match parts.fill(&self.reader, part).await {
                 Ok(is_complete) => is_complete,
-                Err(error) => return self.fail(error.into()).await.map(Ok),
+                Err(error) => return Ok(Err(PartError::Read(error))),
             };
             let is_large = !has_fragments && part.memory_bytes > LARGE_BYTES;
             if !is_complete || is_large {
@@ -73,7 +90,9 @@ impl WatchSession {
             if let Some(memory) = self.memory.as_ref().filter(|_| !is_complete || is_large) {
                 match memory.grow_events(part.memory_bytes).await {
                     Ok(()) => {}
-                    Err(error @ RequestError::TooLarge(_)) => return Ok(Err(error)),
+                    Err(error @ RequestError::TooLarge(_)) => {
+                        return Ok(Err(PartError::TooLarge(error)));
+                    }
                     Err(error) => return self.end_because(error).await.map(Ok),
                 }
             }

@@ -22,7 +22,7 @@ pub(super) struct EtcdSetting {
 /// The effect of a setting. False, `off` and an empty value are never refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Treatment {
-    /// Honoured: it is the field of our configuration at this path. A duration becomes milliseconds; 0 is the default.
+    /// Honoured: it is the field of our configuration at this path. A duration becomes milliseconds; 0 or less is the default.
     To(&'static str),
     /// The same for a number, which is lowered to this maximum with a warning.
     Capped(&'static str, i64),
@@ -159,7 +159,7 @@ pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
         setting("auto-compaction-mode", Choice(&["periodic", "revision"]), Translated, "`periodic` compacts once in each retention, and at least hourly; `revision` every five minutes"),
         setting("auto-compaction-retention", Text, Translated, "old revisions to keep: hours, a duration, or a number of revisions; 0 keeps all"),
         graduated("snapshot-catchup-entries", Number, Capped("limits.log_entries_kept", 1 << 32), "entries that the log keeps for a slow follower, within `limits.log_bytes_kept`"),
-        setting("quota-backend-bytes", Integer, Warned, "there is no quota; puts are refused when the disk is nearly full, and `etcd_server_quota_backend_bytes` follows the disk"),
+        setting("quota-backend-bytes", Integer, To("startup.quota_bytes"), "a larger store is a finding of the health report; puts are refused only when the disk is nearly full, and `etcd_server_quota_backend_bytes` follows the disk"),
         setting("snapshot-count", Number, Ignored, "the log is shortened whenever the storage engine has written its tables"),
         setting("max-snapshots", Number, Ignored, "there are no snapshot files"),
         setting("max-wals", Number, Ignored, "segments of the log are released as soon as nobody needs them"),

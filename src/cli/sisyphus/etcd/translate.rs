@@ -68,7 +68,7 @@ fn apply(
     notices: &mut Notices,
 ) -> Result<Option<(&'static str, Value)>, ConfigError> {
     let is_refused = match given.setting.treatment {
-        Treatment::To(_) | Treatment::Capped(..) if given.value == Value::Integer(0) => {
+        Treatment::To(_) | Treatment::Capped(..) if matches!(given.value, Value::Integer(..=0)) => {
             return Ok(None);
         }
         Treatment::Capped(path, most) if given.value.as_integer() > Some(most) => {

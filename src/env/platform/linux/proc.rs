@@ -24,6 +24,15 @@ pub fn process_usage() -> Option<(ProcessUsage, u64)> {
     Some((usage, machine_bytes))
 }
 
+/// Returns the memory of this process that is present in RAM, in bytes; `None` without `/proc`.
+pub fn resident_bytes() -> Option<u64> {
+    resident_in(&fs::read_to_string("/proc/self/status").ok()?)
+}
+
+fn resident_in(status: &str) -> Option<u64> {
+    Some(value::<u64>(status, "VmRSS:")? * 1_024)
+}
+
 /// Parses `/proc/self/stat`, `/proc/self/status` and `/proc/stat`.
 fn parse(stat: &str, status: &str, machine: &str) -> Option<ProcessUsage> {
     // The name of the program is in parentheses, and may contain anything.
@@ -37,7 +46,7 @@ fn parse(stat: &str, status: &str, machine: &str) -> Option<ProcessUsage> {
     Some(ProcessUsage {
         cpu_seconds: ticks(14)? + ticks(15)?,
         started_seconds: booted + ticks(22)?,
-        resident_bytes: value::<u64>(status, "VmRSS:")? * 1_024,
+        resident_bytes: resident_in(status)?,
         virtual_bytes: value::<u64>(status, "VmSize:")? * 1_024,
         ..ProcessUsage::default()
     })

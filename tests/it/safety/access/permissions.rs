@@ -102,6 +102,11 @@ pub const ROUTES: &[(&str, &str, Open)] = &[
         Open::Root,
     ),
     (
+        "/v1/members/{id}/clients",
+        "GET /v1/members/1/clients",
+        Open::Root,
+    ),
+    (
         "/v1/members/{id}/health",
         "GET /v1/members/1/health",
         Open::All,

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Each kind of finding in the metrics, with the alerts of which one must fire.
-pub const ALERTS: [(&str, &[&str]); 23] = [
+pub const ALERTS: [(&str, &[&str]); 26] = [
     ("node-failed", &["SisyphusNodeFailed"]),
     (
         "no-leader",
@@ -61,6 +61,9 @@ pub const ALERTS: [(&str, &[&str]); 23] = [
     ("frequent-elections", &["SisyphusElections"]),
     ("memory-high", &["SisyphusMemoryHigh"]),
     ("open-files-high", &["SisyphusOpenFilesHigh"]),
+    ("overloaded", &["SisyphusHealthFinding"]),
+    ("near-ceiling", &["SisyphusHealthFinding"]),
+    ("above-quota", &["SisyphusHealthFinding"]),
 ];
 
 /// The findings that a busy machine causes, and that last for minutes.

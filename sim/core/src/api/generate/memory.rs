@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use sisyphus::rpc::etcd::TOO_MANY_REQUESTS;
 use sisyphus::rpc::proto::v3electionpb::LeaderKey;
 use tonic::{Code, Status};
 
@@ -54,6 +55,10 @@ impl ClientMemory {
         let code = result.as_ref().map_or_else(Status::code, |_| Code::Ok);
         if self.setup_step < SETUP_STEPS
             && operation.request == setup_request(self.setup_step)
+            && result
+                .as_ref()
+                .err()
+                .is_none_or(|status| status.message() != TOO_MANY_REQUESTS)
             && matches!(
                 code,
                 Code::Ok | Code::FailedPrecondition | Code::ResourceExhausted

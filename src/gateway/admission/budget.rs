@@ -1,4 +1,4 @@
-//! The memory that requests and responses of all connections may take.
+//! The memory for large requests and responses.
 //!
 //! A message is charged its whole size in each pool that applies to it, or the whole pool if that is smaller. So one that
 //! exceeds a pool is alone in it, and never waits for memory that does not exist.
@@ -10,20 +10,20 @@
 //! | bulk | seven eighths | messages above the ordinary size, so that ordinary ones never queue behind them |
 //! | total | all | every message |
 //!
-//! Pools are taken in this order, and each serves its waiters in order.
+//! Pools are taken in this order.
 
 use std::sync::Arc;
 
-use crate::env::task::{OwnedSemaphorePermit, Semaphore};
+use super::{
+    fair_queue::{FairShare, QueueKind},
+    pool::{FairPool, Grant},
+};
 
-/// The size up to which a message does not count. The number of requests in progress bounds the total of these.
-pub(crate) const UNCOUNTED_BYTES: usize = 64 << 10;
+/// The size up to which a message does not count here, but against the allowance.
+pub const UNCOUNTED_BYTES: usize = 64 << 10;
 
 /// The size of the largest ordinary message in bytes. It includes all requests that etcd accepts by default.
 const ORDINARY_BYTES_MAX: usize = 2 << 20;
-
-/// The unit in which memory is counted, in bytes.
-const UNIT: usize = 1 << 10;
 
 /// The fraction of the budget, as a divisor, that one connection may take.
 const CONNECTION_SHARE: usize = 4;
@@ -37,125 +37,97 @@ const ORDINARY_SHARE: usize = 8;
 /// The memory for large messages of all connections of a node. Clones share it.
 #[derive(Clone, Debug)]
 pub struct MemoryBudget {
-    total: BudgetPool,
-    bulk: BudgetPool,
-    watches: BudgetPool,
+    total: FairPool,
+    bulk: FairPool,
+    watches: FairPool,
 }
 
-/// The part of the budget that one connection may take.
+/// The part of the budget that one connection may take. Clones share it.
 #[derive(Clone, Debug)]
-pub(super) struct ConnectionBudget {
+pub struct ConnectionBudget {
     node: MemoryBudget,
-    share: BudgetPool,
-    watches_share: BudgetPool,
-}
-
-/// A limit on the memory of some messages. Clones share it.
-#[derive(Clone, Debug)]
-struct BudgetPool {
-    free: Arc<Semaphore>,
-    units: usize,
+    place: Arc<FairShare>,
+    share: FairPool,
+    watches_share: FairPool,
 }
 
 /// Memory in use, returned when dropped.
 #[derive(Debug, Default)]
-pub(super) struct UsedMemory {
-    /// At most one permit of each pool.
-    permits: Vec<OwnedSemaphorePermit>,
-}
-
-impl BudgetPool {
-    fn new(units: usize) -> BudgetPool {
-        let free = Arc::new(Semaphore::new(units));
-        BudgetPool { free, units }
-    }
-
-    fn units_for(&self, bytes: usize) -> u32 {
-        bytes.div_ceil(UNIT).min(self.units) as u32
-    }
+pub struct UsedMemory {
+    /// At most one grant of each pool.
+    grants: Vec<Grant>,
 }
 
 impl UsedMemory {
     /// Waits for `bytes` of a pool of which nothing is held yet.
-    async fn acquire(mut self, pool: &BudgetPool, bytes: usize) -> UsedMemory {
-        let permit = pool.free.clone().acquire_many_owned(pool.units_for(bytes));
-        let permit = permit.await.expect("the semaphores are never closed");
-        self.permits.push(permit);
+    async fn acquire(mut self, pool: &FairPool, place: &FairShare, bytes: usize) -> UsedMemory {
+        self.grants.push(pool.take(place, bytes).await);
         self
     }
 
-    /// Raises the part of a pool to `bytes`. False if they are not available.
-    fn try_raise(&mut self, pool: &BudgetPool, bytes: usize) -> bool {
-        let mut permits = self.permits.iter_mut();
-        let held = permits.find(|permit| Arc::ptr_eq(permit.semaphore(), &pool.free));
-        let held_units = held.as_ref().map_or(0, |held| held.num_permits() as u32);
-        let missing = pool.units_for(bytes).saturating_sub(held_units);
-        let Ok(permit) = pool.free.clone().try_acquire_many_owned(missing) else {
-            return false;
-        };
-        match held {
-            Some(held) => held.merge(permit),
-            None => self.permits.push(permit),
-        }
-        true
+    /// Returns its part of a pool.
+    fn part(&mut self, pool: &FairPool) -> &mut Grant {
+        let number = self.grants.iter().position(|grant| grant.is_of(pool));
+        let number = number.unwrap_or_else(|| {
+            self.grants.push(pool.empty_grant());
+            self.grants.len() - 1
+        });
+        &mut self.grants[number]
     }
 
     /// Returns all memory beyond `bytes` to the budget.
     pub fn shrink(&mut self, bytes: usize) {
-        for permit in &mut self.permits {
-            let surplus = permit.num_permits().saturating_sub(bytes.div_ceil(UNIT));
-            drop(permit.split(surplus));
-        }
+        self.grants.iter_mut().for_each(|grant| grant.shrink(bytes));
     }
 }
 
 impl MemoryBudget {
     /// Creates a budget of `bytes`.
-    pub fn new(bytes: usize) -> MemoryBudget {
-        let units = (bytes / UNIT).max(ORDINARY_SHARE);
+    pub(super) fn new(bytes: usize) -> MemoryBudget {
+        let bytes = bytes.max(ORDINARY_SHARE);
         MemoryBudget {
-            total: BudgetPool::new(units),
-            bulk: BudgetPool::new(units - units / ORDINARY_SHARE),
-            watches: BudgetPool::new(units / WATCHES_SHARE),
+            total: FairPool::new(bytes, QueueKind::Messages),
+            bulk: FairPool::new(bytes - bytes / ORDINARY_SHARE, QueueKind::BulkMessages),
+            watches: FairPool::new(bytes / WATCHES_SHARE, QueueKind::Watches),
         }
     }
 
-    /// Returns the part of a new connection.
-    pub(super) fn connection(&self) -> ConnectionBudget {
-        let units = self.share_bytes() / UNIT;
+    /// Returns the part of a new connection with this place in the queues.
+    pub(super) fn connection(&self, place: Arc<FairShare>) -> ConnectionBudget {
         ConnectionBudget {
             node: self.clone(),
-            share: BudgetPool::new(units),
-            watches_share: BudgetPool::new(units),
+            place,
+            share: FairPool::new(self.share_bytes(), QueueKind::OwnMessages),
+            watches_share: FairPool::new(self.share_bytes(), QueueKind::OwnWatches),
         }
     }
 
     /// Returns the size of a connection's part in bytes.
-    pub(super) fn share_bytes(&self) -> usize {
-        self.total.units / CONNECTION_SHARE * UNIT
+    pub fn share_bytes(&self) -> usize {
+        self.total.size() / CONNECTION_SHARE
     }
 
     /// Returns the number of bytes in use.
     pub fn used(&self) -> usize {
-        (self.total.units - self.total.free.available_permits()) * UNIT
+        self.total.used()
+    }
+
+    /// Returns the number of messages that wait, apart from those that lack only the part of their connection.
+    pub(super) fn waiting(&self) -> usize {
+        self.total.waiting() + self.bulk.waiting() + self.watches.waiting()
+    }
+
+    /// Returns true if responses that have outgrown their reservations take more than the part of a connection.
+    pub(crate) fn is_overdrawn(&self) -> bool {
+        self.used() > self.total.size() + self.share_bytes()
     }
 
     /// Returns the pools of all connections that apply to a message, and its charge in bytes.
-    fn pools_for(&self, bytes: usize) -> (impl Iterator<Item = &BudgetPool>, usize) {
-        let reserved_bytes = (self.total.units - self.bulk.units) * UNIT;
+    fn pools_for(&self, bytes: usize) -> (impl Iterator<Item = &FairPool>, usize) {
+        let reserved_bytes = self.total.size() - self.bulk.size();
         let is_bulk = bytes > ORDINARY_BYTES_MAX.min(reserved_bytes);
         let pools = is_bulk.then_some(&self.bulk).into_iter();
-        let charge = bytes.min(self.bulk.units * UNIT);
-        (pools.chain([&self.total]), charge)
-    }
-
-    /// Waits for `bytes`, in addition to the narrower pools in `used`.
-    async fn take(self, mut used: UsedMemory, bytes: usize) -> UsedMemory {
-        let (pools, charge) = self.pools_for(bytes);
-        for pool in pools {
-            used = used.acquire(pool, charge).await;
-        }
-        used
+        (pools.chain([&self.total]), bytes.min(self.bulk.size()))
     }
 }
 
@@ -163,16 +135,28 @@ impl ConnectionBudget {
     /// Takes `bytes`, or all that one message can get if that is less. Waits for the share of the connection, and returns
     /// the wait for the memory of the node. The caller sets the deadline.
     pub async fn take(self, bytes: usize) -> impl Future<Output = UsedMemory> {
-        let share = UsedMemory::default().acquire(&self.share, bytes).await;
-        self.node.take(share, bytes)
+        let share = UsedMemory::default().acquire(&self.share, &self.place, bytes);
+        let share = share.await;
+        self.take_of_node(share, bytes)
     }
 
     /// Takes the memory for the response of a watch, or all that watches can get if that is less.
     pub async fn take_for_watch(self, bytes: usize) -> UsedMemory {
-        let bytes = bytes.min(self.node.watches.units * UNIT);
-        let used = UsedMemory::default().acquire(&self.watches_share, bytes);
-        let used = used.await.acquire(&self.node.watches, bytes).await;
-        self.node.take(used, bytes).await
+        let bytes = bytes.min(self.node.watches.size());
+        let mut used = UsedMemory::default();
+        for pool in [&self.watches_share, &self.node.watches] {
+            used = used.acquire(pool, &self.place, bytes).await;
+        }
+        self.take_of_node(used, bytes).await
+    }
+
+    /// Waits for `bytes`, in addition to the narrower pools in `used`.
+    async fn take_of_node(self, mut used: UsedMemory, bytes: usize) -> UsedMemory {
+        let (pools, charge) = self.node.pools_for(bytes);
+        for pool in pools {
+            used = used.acquire(pool, &self.place, charge).await;
+        }
+        used
     }
 
     /// Takes `bytes` if they are available.
@@ -185,7 +169,14 @@ impl ConnectionBudget {
     /// is no such wait, because holders that wait for more would block each other.
     pub fn try_grow(&self, used: &mut UsedMemory, bytes: usize) -> bool {
         let (mut pools, charge) = self.node.pools_for(bytes);
-        used.try_raise(&self.share, bytes) && pools.all(|pool| used.try_raise(pool, charge))
+        used.part(&self.share).try_grow(bytes) && pools.all(|pool| used.part(pool).try_grow(charge))
+    }
+
+    /// Raises it even if they are not available, for a response that exists already.
+    pub(super) fn overdraw(&self, used: &mut UsedMemory, bytes: usize) {
+        let (pools, charge) = self.node.pools_for(bytes);
+        used.part(&self.share).overdraw(bytes);
+        pools.for_each(|pool| used.part(pool).overdraw(charge));
     }
 }
 
@@ -200,13 +191,14 @@ mod tests {
     #[test]
     fn a_message_is_charged_its_whole_size() {
         let budget = MemoryBudget::new(64 * MIB);
-        let connection = budget.connection();
+        let new_connection = || budget.connection(Arc::default());
+        let connection = new_connection();
         let mut used = connection.try_take(20 * MIB).unwrap();
         assert_eq!(budget.used(), 20 * MIB);
         assert!(connection.try_take(MIB).is_none(), "beyond its share");
         assert!(connection.try_grow(&mut used, 30 * MIB));
         assert_eq!(budget.used(), 30 * MIB);
-        assert!(budget.connection().try_take(30 * MIB).is_none());
+        assert!(new_connection().try_take(30 * MIB).is_none());
         used.shrink(MIB);
         assert_eq!(budget.used(), MIB);
         assert!(connection.try_take(15 * MIB).is_some());
@@ -218,14 +210,15 @@ mod tests {
     fn ordinary_messages_pass_those_that_exceed_the_budget() {
         let budget = MemoryBudget::new(64 * MIB);
         let take = |bytes| {
-            let connection = budget.connection();
+            let connection = budget.connection(Arc::default());
             Box::pin(async move { connection.take(bytes).await.await })
         };
         let first = take(100 * MIB).now_or_never().unwrap();
         let mut second = take(100 * MIB);
         assert!(second.as_mut().now_or_never().is_none());
         assert!(take(ORDINARY_BYTES_MAX).now_or_never().is_some());
-        assert!(budget.connection().try_take(ORDINARY_BYTES_MAX).is_some());
+        let other = budget.connection(Arc::default());
+        assert!(other.try_take(ORDINARY_BYTES_MAX).is_some());
         drop(first);
         assert!(second.now_or_never().is_some());
     }

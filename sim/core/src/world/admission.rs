@@ -1,0 +1,98 @@
+//! The admission of calls as a node's ports perform it, and its checks.
+//!
+//! * The only call of a connection is never refused for its share.
+//! * A large result has its memory.
+//! * All memory returns.
+//!
+//! The oracles of the API check that a refused call has no effect.
+
+use std::{sync::Arc, time::Duration};
+
+use sisyphus::{
+    api::grpc::errors,
+    env::rare,
+    gateway::admission::{AdmittedRequest, UNCOUNTED_BYTES, WorkClass},
+};
+use tokio::time::sleep;
+use tonic::Status;
+
+use super::{World, api_handler::CallHandler};
+use crate::{
+    api::{ApiResponse, CallerConnection, Credential},
+    oracle::{OracleResult, Violation},
+};
+
+/// The longest time in which a client reads a large response, in milliseconds.
+const READING_MS_MAX: u64 = 30;
+
+impl CallHandler {
+    /// Begins the call on a connection. Errors: it is refused.
+    pub(super) fn admit(
+        &self,
+        connection: &CallerConnection,
+    ) -> Result<Arc<AdmittedRequest>, Status> {
+        let request = &self.operation.request;
+        let is_stranger = matches!(self.operation.credential, Credential::Missing)
+            && self.services.gateway.settings().auth.is_enabled();
+        let class = match is_stranger {
+            true => WorkClass::Stranger,
+            false => WorkClass::Usual,
+        };
+        let admitted = (connection.account.begin(|| WorkClass::Usual)).and_then(|admitted| {
+            if request.is_stream() || request.is_blocking() {
+                admitted.begin_stream(class)?;
+            }
+            Ok(admitted)
+        });
+        if admitted.is_err() && connection.is_calm() {
+            self.violate(
+                "LIVE",
+                "is refused, although it is the only call of its connection",
+            );
+        }
+        admitted.map_err(errors::of_request)
+    }
+
+    /// Checks that a large response has its memory, and keeps that until the client has read it.
+    pub(super) async fn keep_response(
+        &self,
+        admitted: &AdmittedRequest,
+        response: Option<&Result<ApiResponse, Status>>,
+    ) {
+        let Some(Ok(ApiResponse::Range(range))) = response else {
+            return;
+        };
+        let sizes = || range.kvs.iter().map(|kv| kv.key.len() + kv.value.len());
+        let small_bytes = rare::bound("the size of a small read", UNCOUNTED_BYTES, 64);
+        match admitted.take_reserved(sizes().sum()) {
+            Some(_memory) => {
+                let reading_ms = self.rng.fork("reading").below(READING_MS_MAX);
+                sleep(Duration::from_millis(reading_ms)).await;
+            }
+            None if sizes().any(|bytes| bytes > small_bytes) => {
+                self.violate("MEM", "has a large response without memory for it");
+            }
+            None => {}
+        }
+    }
+}
+
+impl World {
+    /// Checks that no node keeps memory for messages, or a waiter, after the last call.
+    pub(crate) async fn check_admission(self: &Arc<Self>) -> OracleResult {
+        let is_unused = |node: &_| {
+            let services = self.with_node(*node, |state| state.service.clone());
+            services.is_none_or(|services| {
+                let admission = services.gateway.admission();
+                admission.budget().used() == 0 && admission.load().waiting == 0
+            })
+        };
+        let deadline = self.deadline();
+        while !self.node_ids().iter().all(is_unused) {
+            let what = "after all calls have ended, the memory of their responses does not return";
+            self.pause_until(deadline, || Violation::new("MEM", what))
+                .await?;
+        }
+        Ok(())
+    }
+}

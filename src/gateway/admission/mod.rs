@@ -1,0 +1,131 @@
+//! Admission: whatever clients send, a node stays within its memory, keeps its place in the cluster, and serves calm clients.
+//!
+//! Each connection of any protocol has an `account`, and each of its requests is [admitted](AdmittedRequest) against that. Clients
+//! share three things:
+//!
+//! | resource | rule | module |
+//! |---|---|---|
+//! | the thread | after a few milliseconds of clients' work all other tasks run, among them Raft | `turns` |
+//! | memory for large messages | a request waits for it before it is received, and a read before it keeps its result (`reads`) | `budget` |
+//! | memory for all else: connections, streams, watches, small messages | while it is short, a connection above its share is refused | `allowance` |
+//!
+//! All waits have one order (`fair_queue`): users get equal parts, and so do the connections of a user. Cheap work goes first, and
+//! none starves. So single keys pass lists, and a client that asks little passes those that ask much. Small messages never wait for
+//! memory. Probes, renewals and administration have a larger share.
+//!
+//! The amounts are estimates. The `backstop` measures what the process really uses, and lowers the allowance by that. Near the budget it
+//! shrinks the cache, slows large reads, and closes the connections that hold most. `load` tells operators who causes it.
+//!
+//! # Invariants
+//! * A request that waits holds only its own bytes.
+//! * A refusal has no effect.
+//! * Clients that together hold little are never refused, however much memory the rest of the node takes.
+//!
+//! # Choices
+//! * The number of executing requests has no limit. Nearly all of them wait for Raft, whose batches are better the more there are.
+//! * Work is counted in bytes, not in time. A request then reads no clock, and turns also occur in the simulation, where CPU time is free.
+//! * A task knows the request that it works for, instead of passing it on: [`RequestContext`](crate::RequestContext) is frozen. Work
+//!   without a request is the node's own, and is not limited.
+
+mod account;
+mod allowance;
+mod backstop;
+mod budget;
+mod fair_queue;
+mod load;
+mod pool;
+mod reads;
+mod request;
+#[cfg(test)]
+mod tests;
+mod turns;
+
+use std::{fmt, sync::Arc};
+
+use self::{
+    account::Accounts, allowance::Allowance, load::LoadWindows, reads::LargeReads, turns::Turns,
+};
+pub use self::{
+    account::{Charge, ClientAccount},
+    allowance::WorkClass,
+    backstop::ProcessMemory,
+    budget::{ConnectionBudget, MemoryBudget, UNCOUNTED_BYTES, UsedMemory},
+    load::{ClientLoad, LoadFacts, LoadReport},
+    reads::NO_MEMORY,
+    request::AdmittedRequest,
+};
+pub(crate) use self::{
+    fair_queue::QueueKind,
+    pool::{FairPool, Grant},
+    reads::{page_bytes, results_bytes},
+};
+use crate::{
+    env::{Clock, task::Semaphore},
+    node::RequestError,
+};
+
+/// The beginning of the reason of a request that is refused because of the load. It is etcd's text.
+const OVERLOAD: &str = "too many requests: ";
+
+/// The admission of the clients of a node. Clones share it.
+#[derive(Clone)]
+pub struct ClientAdmission(Arc<AdmissionState>);
+
+struct AdmissionState {
+    clock: Clock,
+    turns: Turns,
+    budget: MemoryBudget,
+    allowance: Allowance,
+    /// The right to begin a read that may be large.
+    throttle: FairPool,
+    /// The right to pause before such a read, while memory is short.
+    pause: Semaphore,
+    large_reads: LargeReads,
+    accounts: Accounts,
+    load: LoadWindows,
+}
+
+impl ClientAdmission {
+    /// Creates an admission with so much memory for large messages. All else has no limit until the node
+    /// [guards its memory](crate::Gateway::guard_memory).
+    pub fn new(message_bytes: usize, clock: Clock) -> ClientAdmission {
+        ClientAdmission(Arc::new(AdmissionState {
+            turns: Turns::default(),
+            budget: MemoryBudget::new(message_bytes),
+            allowance: Allowance::default(),
+            throttle: reads::throttle(),
+            pause: Semaphore::new(1),
+            large_reads: LargeReads::default(),
+            accounts: Accounts::default(),
+            load: LoadWindows::new(clock.now_us()),
+            clock,
+        }))
+    }
+
+    /// Returns the memory for large messages.
+    pub fn budget(&self) -> &MemoryBudget {
+        &self.0.budget
+    }
+}
+
+impl fmt::Debug for ClientAdmission {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.load().fmt(formatter)
+    }
+}
+
+/// Counts that the present request is refused for this reason because of the load, and returns its error.
+pub fn refuse(reason: &str) -> RequestError {
+    AdmittedRequest::current().map_or_else(|| overloaded(reason), |it| it.account().refuse(reason))
+}
+
+/// Returns the error of a request that is refused for this reason because of the load.
+pub fn overloaded(reason: &str) -> RequestError {
+    RequestError::Unavailable([OVERLOAD, reason].concat())
+}
+
+/// Returns the reason that an error was [made of](refuse); `None` for any other text. The type of errors is frozen, so it has
+/// no variant for these.
+pub fn overload_in(unavailable: &str) -> Option<&str> {
+    unavailable.strip_prefix(OVERLOAD)
+}

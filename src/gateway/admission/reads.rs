@@ -1,0 +1,201 @@
+//! The admission of reads, whose size is known only afterwards.
+//!
+//! A read executes in its turn. If its result is large and there is no memory for it, the result is dropped, the read waits for that
+//! much memory, and executes again. While others wait, a read that was large before waits first.
+
+use std::{
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
+    pin::pin,
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    time::Duration,
+};
+
+use super::{
+    AdmittedRequest, ClientAccount, UNCOUNTED_BYTES, WorkClass, account::MemoryKind,
+    fair_queue::QueueKind, pool::FairPool,
+};
+use crate::{
+    Gateway, RequestContext,
+    env::{
+        rare,
+        task::{sleep, timeout},
+    },
+    machine::{KeyValue, OpResult, Page, Query},
+    node::RequestError,
+};
+
+/// The number of large reads whose sizes are remembered.
+const SIZES_KEPT: usize = 256;
+
+/// The number of reads that [begin](ClientAccount::throttle) at a time.
+const THROTTLED_MAX: usize = 8;
+
+/// The time after which such a read no longer keeps others from beginning, and the pause before each while memory is short.
+const THROTTLE_TIME: Duration = Duration::from_millis(20);
+
+/// The sizes of recent large reads. Each has the place that the hash of its query selects, and the upper half of that hash.
+pub(super) struct LargeReads([AtomicU64; SIZES_KEPT]);
+
+impl Default for LargeReads {
+    fn default() -> Self {
+        LargeReads([const { AtomicU64::new(0) }; SIZES_KEPT])
+    }
+}
+
+impl LargeReads {
+    fn get(&self, query: &Query) -> Option<usize> {
+        let (place, tag) = self.place(query);
+        let known = place.load(Relaxed);
+        (known >> 32 == tag).then_some(known as u32 as usize)
+    }
+
+    fn set(&self, query: &Query, bytes: usize) {
+        let (place, tag) = self.place(query);
+        place.store(tag << 32 | bytes.min(u32::MAX as usize) as u64, Relaxed);
+    }
+
+    fn place(&self, query: &Query) -> (&AtomicU64, u64) {
+        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one((
+            &query.keys.start,
+            query.limit,
+            query.count_only,
+            query.keys_only,
+        ));
+        (&self.0[hash as usize % SIZES_KEPT], hash >> 32)
+    }
+}
+
+pub(super) fn throttle() -> FairPool {
+    let size = rare::bound("throttled reads", THROTTLED_MAX, 1);
+    FairPool::new(size, QueueKind::Throttle)
+}
+
+/// Returns the memory of a page in bytes.
+pub(crate) fn page_bytes(page: &Page) -> usize {
+    let bytes = |kv: &KeyValue| size_of::<KeyValue>() + kv.key.len() + kv.value.len();
+    page.kvs.iter().map(bytes).sum()
+}
+
+/// Returns the memory of the results of a transaction that writes nothing, in bytes.
+pub(crate) fn results_bytes(results: &[OpResult]) -> usize {
+    let bytes = |result: &OpResult| match result {
+        OpResult::Range(page) => page_bytes(page),
+        OpResult::Txn { results, .. } => results_bytes(results),
+        OpResult::Put(_) | OpResult::Delete { .. } => 0,
+    };
+    results.iter().map(bytes).sum()
+}
+
+fn is_large(bytes: usize) -> bool {
+    bytes > rare::bound("the size of a small read", UNCOUNTED_BYTES, 64)
+}
+
+impl ClientAccount {
+    /// Executes a read whose result is charged only afterwards. Few of them begin at a time, and while memory is short, slowly.
+    pub async fn throttle<T>(&self, read: impl Future<Output = T>) -> T {
+        let node = &self.admission.0;
+        let permit = node.throttle.take(&self.share, 1).await;
+        if self.lacks_memory() {
+            rare::probe("a large read was slowed for lack of memory");
+            let _alone = node.pause.acquire().await;
+            sleep(THROTTLE_TIME).await;
+        }
+        let mut read = pin!(read);
+        if let Ok(result) = timeout(THROTTLE_TIME, &mut read).await {
+            return result;
+        }
+        // It may wait for a shard that others do not need.
+        drop(permit);
+        read.await
+    }
+
+    /// Returns true if large reads are to be slowed. One alone is not, because the rest of the node may be the cause.
+    pub fn lacks_memory(&self) -> bool {
+        let node = &self.admission.0;
+        node.allowance.is_short() || node.allowance.is_pressed() && node.budget.used() > 0
+    }
+}
+
+impl AdmittedRequest {
+    /// Reserves the memory of a result if that needs no wait.
+    fn try_reserve(&self, bytes: usize) -> bool {
+        let (account, mut reserved) = (self.account(), self.reserved.lock());
+        match &mut *reserved {
+            Some(memory) => account.budget().overdraw(memory, bytes),
+            None if account.lacks_memory() => {}
+            None => *reserved = account.budget().try_take(bytes),
+        }
+        reserved.is_some()
+    }
+
+    /// Waits for the memory of a result.
+    async fn reserve(&self, bytes: usize) {
+        rare::probe("a read waited for its memory");
+        let account = self.account();
+        let memory = account.budget().clone().take(bytes).await.await;
+        if account.lacks_memory() {
+            account.throttle(async {}).await;
+        }
+        *self.reserved.lock() = Some(memory);
+    }
+
+    /// Returns the memory that a read waits for before its first attempt; `None` if it need not.
+    fn expected_bytes(&self, query: &Query) -> Option<usize> {
+        let node = &self.account().admission.0;
+        let is_contended = node.budget.used() > 0 && self.reserves.load(Relaxed);
+        let known = is_contended.then(|| node.large_reads.get(query))??;
+        let is_due = is_large(known) && self.reserved.lock().is_none();
+        (is_due && !self.try_reserve(known)).then_some(known)
+    }
+}
+
+impl Gateway {
+    /// Executes a read in the turn of its client, and reserves the memory of its result, which takes `bytes_of`. It may be executed
+    /// twice, less often if it has a `query`. Errors: there is no memory for it by its deadline.
+    pub(crate) async fn read_admitted<T, F: Future<Output = Result<T, RequestError>>>(
+        &self,
+        query: Option<&Query>,
+        context: &RequestContext,
+        read: impl Fn() -> F,
+        bytes_of: fn(&T) -> usize,
+    ) -> Result<T, RequestError> {
+        let request = AdmittedRequest::current();
+        let mut needed = request.as_ref().and_then(|it| it.expected_bytes(query?));
+        loop {
+            if let Some((request, bytes)) = request.as_ref().zip(needed) {
+                let reserved = timeout(self.remaining(context), Box::pin(request.reserve(bytes)));
+                let refuse = |_| request.account().refuse(NO_MEMORY);
+                reserved.await.map_err(refuse)?;
+            }
+            self.await_work().await?;
+            let found = read().await?;
+            let Some(request) = &request else {
+                return Ok(found);
+            };
+            let bytes = bytes_of(&found);
+            request.account().count_work(bytes);
+            if let Some(query) = query.filter(|_| is_large(bytes) || needed.is_some()) {
+                self.admission.0.large_reads.set(query, bytes);
+            }
+            if !is_large(bytes) || !request.reserves.load(Relaxed) || request.try_reserve(bytes) {
+                return Ok(found);
+            }
+            needed = Some(bytes);
+        }
+    }
+
+    /// Waits for the turn of the present request. Errors: memory is short, and its client does not read its earlier responses.
+    pub(crate) async fn await_work(&self) -> Result<(), RequestError> {
+        let Some(request) = AdmittedRequest::current() else {
+            return Ok(());
+        };
+        let account = request.account();
+        if !account.may_work() {
+            Box::pin(account.turn()).await;
+        }
+        account.check_share(MemoryKind::Output, 0, || WorkClass::Usual)
+    }
+}
+
+/// The reason why a read is refused whose response has no memory.
+pub const NO_MEMORY: &str = "no memory for the response: retry, or raise `message_bytes_max`";

@@ -1,0 +1,204 @@
+use std::{
+    net::{IpAddr, Ipv4Addr},
+    pin::Pin,
+    sync::Arc,
+};
+
+use futures_util::FutureExt;
+use parking_lot::Mutex;
+
+use super::{backstop::Backstop, fair_queue::FairShare, *};
+use crate::env::task::{Tasks, block_on, yield_now};
+
+const MIB: usize = 1 << 20;
+const BUDGET: u64 = 256 << 20;
+
+/// A node with a budget, of which the process uses half.
+fn guarded() -> (ClientAdmission, Backstop) {
+    let admission = ClientAdmission::new(32 * MIB, Clock::system());
+    let mut backstop = Backstop::new(admission.clone(), BUDGET);
+    backstop.observe(BUDGET / 2, 0);
+    (admission, backstop)
+}
+
+fn connect(admission: &ClientAdmission, host: u8) -> Arc<ClientAccount> {
+    admission.connect(IpAddr::V4(Ipv4Addr::new(10, 0, 0, host)))
+}
+
+fn open_stream(account: &Arc<ClientAccount>, class: WorkClass) -> Option<Arc<AdmittedRequest>> {
+    let request = account.begin(|| class).ok()?;
+    request.begin_stream(class).ok().map(|()| request)
+}
+
+/// Opens streams until one is refused.
+fn flood(account: &Arc<ClientAccount>, class: WorkClass) -> Vec<Arc<AdmittedRequest>> {
+    std::iter::from_fn(|| open_stream(account, class)).collect()
+}
+
+fn is_closed(account: &ClientAccount) -> bool {
+    account.closed().now_or_never().is_some()
+}
+
+#[test]
+fn a_calm_connection_is_served_beside_one_that_has_taken_the_allowance() {
+    let (admission, _backstop) = guarded();
+    let (greedy, calm) = (connect(&admission, 1), connect(&admission, 2));
+    let streams = flood(&greedy, WorkClass::Usual);
+    let load = admission.load();
+    assert!((64..65).contains(&(load.held_bytes >> 20)), "{load:?}");
+    assert_eq!((load.refused, load.recently_refused), (1, 1));
+    assert!(open_stream(&calm, WorkClass::Usual).is_some());
+    assert!(
+        greedy.begin(|| WorkClass::Usual).is_ok(),
+        "streams and requests count apart"
+    );
+    drop((streams, greedy, calm));
+    assert_eq!(admission.load().held_bytes, 0);
+}
+
+#[test]
+fn strangers_share_a_small_part() {
+    let (admission, _backstop) = guarded();
+    let streams = flood(&connect(&admission, 1), WorkClass::Stranger);
+    assert_eq!(admission.load().held_bytes >> 20, 4);
+    assert_eq!(flood(&connect(&admission, 2), WorkClass::Stranger).len(), 1);
+    assert!(flood(&connect(&admission, 3), WorkClass::Usual).len() > 10 * streams.len());
+}
+
+#[test]
+fn the_measured_memory_lowers_the_allowance_but_never_ends_it() {
+    let (admission, mut backstop) = guarded();
+    let account = connect(&admission, 1);
+    backstop.observe(2 * BUDGET, 1);
+    let streams = flood(&account, WorkClass::Usual);
+    assert_eq!(admission.load().held_bytes >> 20, 8);
+    assert!(open_stream(&account, WorkClass::Urgent).is_some());
+    backstop.observe(BUDGET / 2, 2);
+    assert!(flood(&account, WorkClass::Usual).len() > 6 * streams.len());
+    assert!(!is_closed(&account));
+}
+
+#[test]
+fn near_the_budget_the_connections_that_hold_most_are_closed() {
+    let (admission, mut backstop) = guarded();
+    let accounts = [0, 40, 5, 0].map(|mib| {
+        let account = connect(&admission, mib as u8);
+        (account.charge_output(mib * MIB), account)
+    });
+    backstop.observe(BUDGET * 9 / 10, 1);
+    let closed = accounts.each_ref().map(|(_, account)| is_closed(account));
+    assert_eq!(closed, [false, true, false, false]);
+    assert_eq!(admission.load().closed, 1);
+}
+
+#[test]
+fn a_shortage_ends_with_the_connections_that_do_not_read() {
+    let (admission, mut backstop) = guarded();
+    let (stalled, slow) = (connect(&admission, 1), connect(&admission, 2));
+    let _unread = [&stalled, &slow].map(|account| account.charge_output(40 * MIB));
+    backstop.observe(BUDGET / 2, 3_000_000);
+    drop(slow.charge_output(1));
+    backstop.observe(BUDGET / 2, 6_000_000);
+    assert_eq!([is_closed(&stalled), is_closed(&slow)], [true, false]);
+}
+
+#[test]
+fn the_busiest_users_and_addresses_include_closed_connections() {
+    let (admission, mut backstop) = guarded();
+    for (host, user, requests) in [(1, "calm", 2), (2, "greedy", 50), (3, "greedy", 70)] {
+        let account = connect(&admission, host);
+        account.set_user(user);
+        (0..requests).for_each(|_| drop(account.begin(|| WorkClass::Usual)));
+    }
+    let requests = |loads: Vec<ClientLoad>| {
+        Vec::from_iter(
+            loads
+                .iter()
+                .map(|it| format!("{} {}", it.name, it.requests)),
+        )
+    };
+    assert_eq!(
+        requests(admission.busiest().users),
+        ["greedy 120", "calm 2"]
+    );
+    assert_eq!(requests(admission.busiest().addresses)[0], "10.0.0.3 70");
+    let now_us = admission.0.clock.now_us();
+    (1..=2).for_each(|minutes| backstop.observe(0, now_us + minutes * 60_000_000));
+    assert!(admission.busiest().users.is_empty());
+}
+
+/// Returns the order in which waiters for the whole of a pool are served.
+fn served(waiters: &[&FairShare]) -> Vec<usize> {
+    type Waiter<'a> = Option<Pin<Box<dyn Future<Output = Grant> + 'a>>>;
+    let pool = FairPool::new(1, QueueKind::Writes);
+    let mut held = pool.take(&FairShare::default(), 1).now_or_never();
+    let mut waiting: Vec<Waiter<'_>> = Vec::new();
+    for share in waiters {
+        let mut waiter = Box::pin(pool.take(share, 1));
+        assert!(waiter.as_mut().now_or_never().is_none());
+        waiting.push(Some(waiter));
+    }
+    let next = |_| {
+        held = None;
+        let granted = |waiter: &mut Waiter<'_>| {
+            held = waiter.as_mut().and_then(FutureExt::now_or_never);
+            waiter.take_if(|_| held.is_some()).is_some()
+        };
+        waiting.iter_mut().position(granted).expect("one is served")
+    };
+    (0..waiters.len()).map(next).collect()
+}
+
+#[test]
+fn connections_take_turns_and_so_do_users() {
+    let (admission, _backstop) = guarded();
+    let [a, b, c] = [1, 2, 3].map(|host| connect(&admission, host));
+    let waiters = [&a, &a, &a, &b, &b, &c, &c].map(|account| &*account.share);
+    assert_eq!(served(&waiters), [0, 3, 5, 1, 4, 6, 2]);
+    let [a, b, c] = [1, 2, 3].map(|host| connect(&admission, host));
+    for (account, user) in [(&a, "many"), (&b, "many"), (&c, "one")] {
+        account.set_user(user);
+    }
+    let waiters = [&a, &a, &b, &b, &c, &c, &c].map(|account| &*account.share);
+    assert_eq!(served(&waiters), [4, 0, 2, 5, 6, 1, 3]);
+}
+
+#[test]
+fn a_waiter_that_gives_up_is_no_longer_in_the_way() {
+    let pool = FairPool::new(10, QueueKind::Writes);
+    let share = FairShare::default();
+    let _held = pool.take(&share, 5).now_or_never();
+    let [mut large, mut small] = [10, 1].map(|amount| Box::pin(pool.take(&share, amount)));
+    assert!(large.as_mut().now_or_never().is_none());
+    assert!(small.as_mut().now_or_never().is_none());
+    drop(large);
+    assert!(small.now_or_never().is_some());
+    assert_eq!((pool.used(), pool.waiting()), (5, 0));
+}
+
+#[test]
+fn other_tasks_and_calm_clients_run_between_the_slices_of_a_burst() {
+    block_on(async {
+        let (admission, _backstop) = guarded();
+        let (greedy, calm) = (connect(&admission, 1), connect(&admission, 2));
+        let done = Arc::new(Mutex::new(0));
+        let mut burst = Tasks::default();
+        for _ in 0..500 {
+            let (greedy, done) = (greedy.clone(), done.clone());
+            burst.spawn(async move {
+                if !greedy.may_work() {
+                    greedy.turn().await;
+                }
+                greedy.count_work(MIB);
+                *done.lock() += 1;
+            });
+        }
+        while admission.load().waiting < 400 {
+            yield_now().await;
+        }
+        calm.turn().await;
+        assert!(*done.lock() < 50, "{done:?}");
+        burst.join().await;
+        assert_eq!((*done.lock(), admission.load().waiting), (500, 0));
+    });
+}

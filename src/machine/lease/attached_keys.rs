@@ -1,0 +1,112 @@
+//! The keys of a lease.
+
+use bytes::Bytes;
+
+use crate::{
+    Access, KeyRange, MachineError, QueryError, Reader,
+    auth::check_lease,
+    kv::{
+        deletions::{DeletionScope, PlannedWrites},
+        keyspace::{Keyspace, StoredRange},
+        mvcc,
+        scan_turns::Slices,
+    },
+    lsm::ValuePart,
+    types::Revision,
+};
+
+/// The keys of a lease at a revision, ascending. Other tasks run now and then while they are read.
+pub(crate) struct AttachedKeys {
+    range: StoredRange,
+    /// The length of the lease's part of a stored key.
+    prefix_bytes: usize,
+    slices: Slices<'static>,
+}
+
+impl AttachedKeys {
+    /// Begins at the first key.
+    pub fn new(db: Keyspace<'_>, id: i64, at: Revision) -> Self {
+        AttachedKeys::from(db, id, &[], at)
+    }
+
+    /// Begins at the first key that is not below `first`.
+    pub fn from(db: Keyspace<'_>, id: i64, first: &[u8], at: Revision) -> Self {
+        let (prefix, end) = mvcc::attached_range(id);
+        let start = mvcc::attached_key(id, first);
+        AttachedKeys {
+            range: db.range([&start, &end], at, ValuePart::Whole),
+            prefix_bytes: prefix.len(),
+            slices: Slices::default(),
+        }
+    }
+
+    /// Returns the next key.
+    pub async fn next(&mut self) -> Result<Option<Bytes>, MachineError> {
+        let Some((stored, _)) = self.range.next().await? else {
+            return Ok(None);
+        };
+        if self.slices.ends_with(stored.len()) {
+            self.slices.next().await;
+        }
+        Ok(Some(stored.slice(self.prefix_bytes..)))
+    }
+
+    async fn collect(mut self) -> Result<Vec<Bytes>, MachineError> {
+        let mut keys = Vec::new();
+        while let Some(key) = self.next().await? {
+            keys.push(key);
+        }
+        Ok(keys)
+    }
+}
+
+impl PlannedWrites {
+    /// Adds the deletion of all keys that a lease has at a revision.
+    pub async fn end_lease(
+        &mut self,
+        db: Keyspace<'_>,
+        id: i64,
+        at: Revision,
+    ) -> Result<(), MachineError> {
+        let keys = DeletionScope::Lease(id);
+        let mut deletion = self.begin_deletion(&keys, None);
+        let mut attached = AttachedKeys::new(db, id, at);
+        while let Some(key) = attached.next().await? {
+            deletion.add(&key, id);
+        }
+        self.end_deletion(keys, deletion);
+        Ok(())
+    }
+}
+
+impl Reader {
+    /// Returns the keys of a lease, ascending. Errors: the caller does not have this access to all of them.
+    pub async fn lease_keys(&self, id: i64, access: Access) -> Result<Vec<Bytes>, QueryError> {
+        self.read_lease(id, access, true).await
+    }
+
+    /// Checks that the caller has this access to all keys of a lease. Returns them if they `are_wanted`, and otherwise none.
+    #[doc(hidden)]
+    pub async fn read_lease(
+        &self,
+        id: i64,
+        access: Access,
+        are_wanted: bool,
+    ) -> Result<Vec<Bytes>, QueryError> {
+        loop {
+            let view = self.steady().await;
+            let at = view.revision;
+            let view = self.gather(view, &KeyRange::all(), at).await;
+            let db = view.keyspace(&self.db);
+            let checked = check_lease(db, &view, &self.caller, access, id).await;
+            let keys = match are_wanted {
+                true => AttachedKeys::new(db, id, view.revision).collect().await,
+                false => Ok(Vec::new()),
+            };
+            if self.is_valid(&view, view.revision) {
+                checked?;
+                return Ok(keys?);
+            }
+        }
+    }
+}
