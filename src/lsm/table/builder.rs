@@ -38,6 +38,13 @@ const RESTART_INTERVAL: usize = 4;
 /// The same for the index. Every read searches it, so all of its keys are stored in full.
 const INDEX_RESTART_INTERVAL: usize = 1;
 
+/// The length of keys up to which data blocks have the configured size, in bytes. The index stays in memory, and has up to a whole
+/// key for each block. So blocks grow with longer keys, and the index remains a small part of them.
+const USUAL_KEY_BYTES: usize = 128;
+
+/// The most that blocks grow for that, as a multiple of their size.
+const BLOCK_GROWTH_MAX: usize = 64;
+
 /// A table that is being written.
 pub(crate) struct TableBuilder {
     output: TableOutput,
@@ -163,7 +170,7 @@ impl TableBuilder {
             "versions are added to a table in their order"
         );
         let bytes = entry.key.len() + value_bytes;
-        if bytes >= self.block_bytes && !self.block.is_empty() {
+        if bytes >= self.data_block_bytes(entry.key) && !self.block.is_empty() {
             self.cut_block();
         }
         if self.is_unindexed {
@@ -176,9 +183,14 @@ impl TableBuilder {
         self.last_key.clear();
         self.last_key.extend_from_slice(entry.key);
         self.last_seq = entry.seq;
-        if self.block.len() >= self.block_bytes {
+        if self.block.len() >= self.data_block_bytes(entry.key) {
             self.cut_block();
         }
+    }
+
+    /// Returns the size from which on a data block ends with this key, in bytes.
+    fn data_block_bytes(&self, key: &[u8]) -> usize {
+        self.block_bytes * (key.len() / USUAL_KEY_BYTES).clamp(1, BLOCK_GROWTH_MAX)
     }
 
     /// Adds a value of this length to the newest value block, unless it is there already. Returns its start.

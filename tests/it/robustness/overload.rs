@@ -29,8 +29,8 @@ use crate::{
 const BUDGET_MIB: u64 = 128;
 
 /// The number of keys in a large deletion, and the size of each.
-const MANY_KEYS: usize = 120_000;
-const LONG_KEY_BYTES: usize = 150;
+const MANY_KEYS: usize = 50_000;
+const LONG_KEY_BYTES: usize = 1_000;
 
 /// The number of puts in a transaction.
 const BATCH: usize = 128;

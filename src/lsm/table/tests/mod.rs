@@ -119,6 +119,28 @@ async fn rest_back(table: &Table, mut cursor: ReverseTableCursor) -> Versions {
     rest
 }
 
+#[test]
+fn the_index_of_long_keys_is_a_small_part_of_them() {
+    let (keys, key_bytes) = (4_000, 1_000);
+    block_on(async {
+        let disk = MemDisk::new();
+        let file = disk.create("000000000001.table").await.expect("a file");
+        let mut builder = TableBuilder::new(1, file, 1, &Options::default());
+        for number in 0..keys {
+            let key = format!("{number:0key_bytes$}");
+            let version = KeyVersion {
+                key: key.as_bytes(),
+                seq: 1,
+                value: None,
+            };
+            builder.add(version, &[]);
+        }
+        // The data blocks shrink to almost nothing, and the index is not compressed.
+        let bytes = builder.finish().await.expect("a table").bytes as usize;
+        assert!(bytes < keys * key_bytes / 30, "{bytes}");
+    });
+}
+
 proptest! {
     #[test]
     fn a_table_gives_back_what_was_added(
