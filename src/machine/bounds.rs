@@ -18,6 +18,12 @@ const _: () = assert!(KEPT_BYTES_MAX >= crate::config::VALUE_BYTES_MAX);
 /// The size from which on a value is stored apart from its key, and only once while it stays the same, in bytes. No outcome depends on it.
 pub const SEPARATE_VALUE_BYTES: usize = 512;
 
+/// Returns a bound on the memory of deleted keys, in bytes. A simulation shrinks all of them together, so that the deletions that
+/// it slices have several slices.
+pub(super) fn deletion_bytes(usual: usize) -> usize {
+    rare::bound("the memory of deletions", usual, 64)
+}
+
 /// Returns the size of the largest command that decides a transaction over several slots, in bytes.
 pub fn decision_bytes_max() -> usize {
     rare::bound("the size of a decision", COMMAND_BYTES_MAX, 256)
@@ -67,7 +73,7 @@ impl Bounds {
             page_keys_max: 10_000,
             has_whole_ranges: false,
             has_unlimited_deletions: false,
-            deletion_bytes_max: rare::bound("the memory of deletions", 4 << 20, 64),
+            deletion_bytes_max: deletion_bytes(4 << 20),
         }
     }
 

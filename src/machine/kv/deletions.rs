@@ -12,7 +12,7 @@ use super::cursor::{Change, TxnOverlay};
 use crate::{KeyRange, RangeEnd, SlotMap, env::rare, types::ShardId};
 
 /// The memory of a planned deletion beside the bytes of its key.
-const CHANGE_BYTES: usize = 256;
+pub(super) const CHANGE_BYTES: usize = 256;
 
 /// The changes of one revision.
 #[derive(Default)]

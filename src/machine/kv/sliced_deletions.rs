@@ -9,22 +9,20 @@ use bytes::Bytes;
 
 use super::{
     cursor::{Change, Cursor, TxnOverlay},
-    deletions::{DeletedRanges, DeletionScope, PlannedWrites, SlicedDeletion},
+    deletions::{CHANGE_BYTES, DeletedRanges, DeletionScope, PlannedWrites, SlicedDeletion},
     write_batch::{ValueSource, put_change, put_place},
 };
 use crate::{
     KeyRange, MachineError, RangeEnd,
+    bounds::deletion_bytes,
     env::{rare, task::yield_now},
     lease::attached_keys::AttachedKeys,
     lsm::{Db, ValuePart},
     types::{Revision, key_after},
 };
 
-/// The most keys of a slice.
-const SLICE_KEYS: usize = 512;
-
-/// The size of the keys at which a slice ends, in bytes.
-const SLICE_BYTES: usize = 256 << 10;
+/// The memory of the changes at which a slice ends, in bytes.
+const SLICE_BYTES: usize = 128 << 10;
 
 /// Consecutive keys of a deletion, each with its lease.
 #[derive(Default)]
@@ -35,13 +33,12 @@ struct Slice {
 
 impl Slice {
     fn add(&mut self, key: Bytes, lease: i64) {
-        self.bytes += key.len();
+        self.bytes += CHANGE_BYTES + key.len();
         self.keys.push((key, lease));
     }
 
     fn is_full(&self) -> bool {
-        let keys_max = rare::bound("the keys of a slice of a deletion", SLICE_KEYS, 1);
-        self.keys.len() >= keys_max || self.bytes >= SLICE_BYTES
+        self.bytes >= deletion_bytes(SLICE_BYTES)
     }
 }
 
