@@ -59,7 +59,7 @@ impl Gateway {
     ) -> Result<Option<LeaseTime>, RequestError> {
         let settings = self.recent_settings(context).await?;
         if !settings.auth.is_unrestricted(&context.caller) {
-            self.read_lease(id, Access::Write, false, context).await?;
+            self.check_lease_holder(id, context).await?;
         }
         match self
             .ask_for_leases(LeaseRequest::KeepAlive(id), context)
@@ -107,9 +107,9 @@ impl Gateway {
             let reader = self.linearizable_reader(context).await?;
             let mut visible = Vec::new();
             for id in ids {
-                let read = pin!(reader.read_lease(id, Access::Read, false));
+                let read = pin!(reader.check_lease(id, Access::Read));
                 match (self.await_shards(&reader, &KeyRange::all(), context, read)).await? {
-                    Ok(_) => visible.push(id),
+                    Ok(()) => visible.push(id),
                     Err(QueryError::Refused(Refusal::Auth(AuthError::PermissionDenied))) => {}
                     Err(error) => return Err(self.read_error(error, &context.caller).await),
                 }
@@ -126,29 +126,28 @@ impl Gateway {
         access: Access,
         context: &RequestContext,
     ) -> Result<Vec<bytes::Bytes>, RequestError> {
-        self.read_lease(id, access, true, context).await
-    }
-
-    /// Checks that the caller has this access to all keys of a lease. Returns them if they `are_wanted`, and otherwise none.
-    pub(super) async fn read_lease(
-        &self,
-        id: i64,
-        access: Access,
-        are_wanted: bool,
-        context: &RequestContext,
-    ) -> Result<Vec<bytes::Bytes>, RequestError> {
         let reader = &self.linearizable_reader(context).await?;
         let read = || async move {
-            let read = pin!(reader.read_lease(id, access, are_wanted));
-            match (self.await_shards(reader, &KeyRange::all(), context, read)).await? {
-                Ok(keys) => Ok(keys),
-                Err(error) => Err(self.read_error(error, &context.caller).await),
-            }
+            let read = pin!(reader.lease_keys(id, access));
+            let result = (self.await_shards(reader, &KeyRange::all(), context, read)).await?;
+            self.read_result(result, context).await
         };
         let bytes_of = |keys: &Vec<bytes::Bytes>| {
             size_of_val(&keys[..]) + keys.iter().map(|key| key.len()).sum::<usize>()
         };
         self.read_admitted(None, context, read, bytes_of).await
+    }
+
+    /// Errors: the caller may not write all keys of a lease.
+    pub(super) async fn check_lease_holder(
+        &self,
+        id: i64,
+        context: &RequestContext,
+    ) -> Result<(), RequestError> {
+        let reader = self.linearizable_reader(context).await?;
+        let read = pin!(reader.check_lease(id, Access::Write));
+        let result = (self.await_shards(&reader, &KeyRange::all(), context, read)).await?;
+        self.read_result(result, context).await
     }
 
     async fn ask_for_leases(

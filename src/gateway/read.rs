@@ -92,13 +92,10 @@ impl Gateway {
         let (reader, query) = (&reader, &query);
         let read = || async move {
             let read = pin!(reader.query(query));
-            match self
+            let result = self
                 .await_shards(reader, &query.keys, context, read)
-                .await?
-            {
-                Ok(answer) => Ok(answer),
-                Err(error) => Err(self.read_error(error, &context.caller).await),
-            }
+                .await?;
+            self.read_result(result, context).await
         };
         let bytes_of = |(_, page): &(Revision, Page)| page_bytes(page);
         let (revision, page) = (self.read_admitted(Some(query), context, read, bytes_of)).await?;
@@ -140,16 +137,26 @@ impl Gateway {
         let read = || async move {
             let needs = |map: &_| Footprint::of(txn).touched(map);
             let read = pin!(reader.transaction(txn));
-            match self.await_needed(reader, needs, context, read).await? {
-                Ok(reply) => Ok(reply),
-                Err(error) => Err(self.read_error(error, &context.caller).await),
-            }
+            let result = self.await_needed(reader, needs, context, read).await?;
+            self.read_result(result, context).await
         };
         let bytes_of = |reply: &Reply| results_bytes(&reply.results);
         Ok(WriteReply {
             reply: self.read_admitted(None, context, read, bytes_of).await?,
             term: self.host.term(SHARD),
         })
+    }
+
+    /// Converts the error of a read, as [`Self::read_error`] does.
+    pub(super) async fn read_result<T>(
+        &self,
+        result: Result<T, QueryError>,
+        context: &RequestContext,
+    ) -> Result<T, RequestError> {
+        match result {
+            Ok(found) => Ok(found),
+            Err(error) => Err(self.read_error(error, &context.caller).await),
+        }
     }
 
     /// Returns the error of a caller's failed read, and reports a damaged file.

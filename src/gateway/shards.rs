@@ -6,8 +6,7 @@ use super::{Gateway, RequestContext, SHARD};
 use crate::{
     env::task::timeout,
     machine::{
-        Access, Expiry, Footprint, KeyRange, Reader, Reply, Request, ShardCommand, ShardSet,
-        SlotMap,
+        Expiry, Footprint, KeyRange, Reader, Reply, Request, ShardCommand, ShardSet, SlotMap,
     },
     node::{RequestError, WriteResult},
     types::{Revision, ShardId},
@@ -66,7 +65,7 @@ impl Gateway {
             return Ok(());
         }
         for id in leases {
-            self.read_lease(id, Access::Write, false, context).await?;
+            self.check_lease_holder(id, context).await?;
         }
         Ok(())
     }

@@ -85,9 +85,14 @@ impl Reader {
         self.read_lease(id, access, true).await
     }
 
-    /// Checks that the caller has this access to all keys of a lease. Returns them if they `are_wanted`, and otherwise none.
+    /// Errors: the caller does not have this access to all keys of a lease. It holds none of them in memory.
     #[doc(hidden)]
-    pub async fn read_lease(
+    pub async fn check_lease(&self, id: i64, access: Access) -> Result<(), QueryError> {
+        self.read_lease(id, access, false).await.map(drop)
+    }
+
+    /// Checks that the caller has this access to all keys of a lease. Returns them if they `are_wanted`, and otherwise none.
+    async fn read_lease(
         &self,
         id: i64,
         access: Access,
