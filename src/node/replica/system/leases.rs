@@ -7,6 +7,7 @@
 //! * A keep-alive is answered after the leader was confirmed (`lease_requests`), which happened after the request arrived. A later
 //!   leader was therefore elected after that, and starts with the whole duration.
 //! * A leader that was deposed cannot commit the end of a lease.
+//! * A leader that is too busy applying its log to answer keep-alives ends no lease meanwhile (`renewal_horizon`).
 //!
 //! No lease lives for ever: from time to time the leader records the remaining time of long leases, and the next leader
 //! starts with that, rounded up. The first keep-alive after a record was proposed removes it, by an entry, before it is
@@ -17,6 +18,7 @@ use std::{
     ops::Bound::{Excluded, Unbounded},
 };
 
+use super::renewal_horizon::RenewalHorizon;
 use crate::{
     env::rare,
     machine::{Command, GrantedLease, LeaseChange, Request},
@@ -46,6 +48,7 @@ pub(crate) struct LeaseTimers {
     leases: BTreeMap<i64, LeaseTimer>,
     /// The deadlines of leases that this node has not tried to end.
     due: BTreeSet<(u64, i64)>,
+    horizon: RenewalHorizon,
     /// The term in which the deadlines are valid; 0 if this node does not lead.
     led: Term,
     /// The time of the next record, in microseconds.
@@ -234,7 +237,10 @@ impl LeaseTimers {
         if self.led != group.raft.term() || !group.has_applied_own_term() {
             return;
         }
-        for id in self.ended(now_us) {
+        let through_us = self
+            .horizon
+            .advance(group.raft.commit(), group.applied(), now_us);
+        for id in self.ended(through_us) {
             let request = Command::of_cluster(Request::LeaseRevoke(id), proposer.cluster_version());
             let RequestStep::Proposed(_) = proposer.propose(group, request.encode()) else {
                 return;

@@ -10,6 +10,7 @@ mod departures;
 mod lease_requests;
 mod leases;
 mod placer;
+mod renewal_horizon;
 mod upkeep;
 mod voters;
 
