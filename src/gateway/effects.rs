@@ -175,17 +175,22 @@ impl Gateway {
     ) -> Result<KeysAtRevision, RequestError> {
         let reader = self.reader_for(consistency, context).await?;
         self.await_work().await?;
-        let read = pin!(reader.read_keys_within(keys, admit));
-        match self
-            .await_needed(&reader, |map| map.owners(keys), context, read)
-            .await?
-        {
+        let mut read_bytes = 0;
+        let mut admit = |bytes| {
+            read_bytes = bytes;
+            admit(bytes)
+        };
+        let result = {
+            let read = pin!(reader.read_keys_within(keys, &mut admit));
+            self.await_needed(&reader, |map| map.owners(keys), context, read)
+                .await?
+        };
+        if let Some(request) = AdmittedRequest::current() {
+            request.account().count_result(read_bytes);
+        }
+        match result {
             Ok(found) => {
                 self.has_replied(found.revision);
-                if let Some(request) = AdmittedRequest::current() {
-                    let values = found.kvs.iter().flatten();
-                    (request.account()).count_work(values.map(|kv| kv.value.len()).sum());
-                }
                 if found.has_deadlines {
                     (self.await_time_of(found.kvs.iter().flatten(), context)).await?;
                 }

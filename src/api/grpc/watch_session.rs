@@ -264,7 +264,10 @@ impl WatchSession {
         while let Some((id, page)) = self.cursors.next_page() {
             match page {
                 Ok(page) => {
-                    let _memory = self.admitted.as_ref().and_then(|it| it.take_page(&page));
+                    let _memory = match &self.admitted {
+                        Some(admitted) => admitted.take_page(&page).await,
+                        None => None,
+                    };
                     self.send_page(id, page).await?;
                 }
                 Err(error) => self.end_watch_for(id, error).await?,

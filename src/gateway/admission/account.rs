@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 
 use super::{
     ClientAdmission, ConnectionBudget, WorkClass, fair_queue::FairShare, load::LoadCounts,
-    overloaded,
+    overloaded, turns::SMALL_STEP_BYTES,
 };
 use crate::{
     env::{rare, task::Notify},
@@ -25,6 +25,9 @@ const CONNECTION_BYTES: usize = 32 << 10;
 
 /// The work of the smallest request, as the number of bytes that take as long to read and send.
 pub(super) const REQUEST_WORK: usize = 8 << 10;
+
+/// The expected result of a connection's first read, in bytes. Clients that arrive together may all ask for lists.
+const FIRST_RESULT_BYTES: usize = 4 * SMALL_STEP_BYTES;
 
 /// The kinds of memory that a connection holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +68,8 @@ pub struct ClientAccount {
     progress: AtomicU64,
     /// The work since its last turn.
     recent_work: AtomicUsize,
+    /// The size of the result of its last read.
+    result_bytes: AtomicUsize,
     pub(super) counts: LoadCounts,
     /// True once it was told to close. Its memory returns a little later.
     is_closing: AtomicBool,
@@ -93,6 +98,7 @@ impl ClientAdmission {
             held: Default::default(),
             progress: AtomicU64::new(0),
             recent_work: AtomicUsize::new(0),
+            result_bytes: AtomicUsize::new(FIRST_RESULT_BYTES),
             counts: LoadCounts::default(),
             is_closing: AtomicBool::new(false),
             close: Notify::new(),
@@ -150,6 +156,17 @@ impl ClientAccount {
         self.counts.work.fetch_add(bytes as u64, Relaxed);
     }
 
+    /// Counts the result of a read, also if it is dropped. The next one is expected to be as large.
+    pub(crate) fn count_result(&self, bytes: usize) {
+        self.result_bytes.store(bytes, Relaxed);
+        self.count_work(bytes);
+    }
+
+    /// Returns the expected size of the result of its next read, in bytes.
+    pub(super) fn result_bytes(&self) -> usize {
+        self.result_bytes.load(Relaxed)
+    }
+
     /// Counts a request with its least work.
     pub fn count_request(&self, work_bytes: usize) {
         self.counts.requests.fetch_add(1, Relaxed);
@@ -177,11 +194,21 @@ impl ClientAccount {
         is_free
     }
 
-    /// Waits until it may work. It is expected to do as much as it did last.
-    pub async fn turn(&self) {
+    /// Waits until it may work. It is expected to do as much as it did last, and at least `bytes`.
+    pub async fn turn(&self, bytes: usize) {
         rare::probe("a client waited for its turn");
-        let expected_bytes = self.recent_work.swap(0, Relaxed).max(REQUEST_WORK);
-        (self.admission.0.turns.wait(&self.share, expected_bytes)).await;
+        let turns = &self.admission.0.turns;
+        let recent_bytes = self.recent_work.swap(0, Relaxed);
+        let expected_bytes = recent_bytes.max(bytes).max(REQUEST_WORK);
+        turns.wait(&self.share, expected_bytes).await;
+    }
+
+    /// Waits for its turn if it needs one, and counts work of a known size.
+    pub async fn begin_work(&self, bytes: usize) {
+        if !self.may_work() {
+            Box::pin(self.turn(bytes)).await;
+        }
+        self.count_work(bytes);
     }
 
     /// Charges output that its client has not read yet.
@@ -219,7 +246,7 @@ impl ClientAccount {
     ) -> Result<(), RequestError> {
         let node = &self.admission.0;
         let bytes = match kind {
-            MemoryKind::Requests => self.held(MemoryKind::Requests) + self.held(MemoryKind::Output),
+            MemoryKind::Requests => self.request_bytes(),
             MemoryKind::Output => self.held(MemoryKind::Output),
             MemoryKind::Streams | MemoryKind::StrangerStreams => self.stream_bytes(),
         };
@@ -240,7 +267,7 @@ impl ClientAccount {
 
     /// Returns the most that it holds of one kind, in bytes.
     pub(super) fn largest_bytes(&self) -> usize {
-        (self.held(MemoryKind::Requests) + self.held(MemoryKind::Output)).max(self.stream_bytes())
+        self.request_bytes().max(self.stream_bytes())
     }
 
     /// Returns all that it holds beside large messages, in bytes.
@@ -251,6 +278,10 @@ impl ClientAccount {
     /// Returns a number that changes whenever its client takes output.
     pub(super) fn progress(&self) -> u64 {
         self.progress.load(Relaxed)
+    }
+
+    fn request_bytes(&self) -> usize {
+        self.held(MemoryKind::Requests) + self.held(MemoryKind::Output)
     }
 
     fn stream_bytes(&self) -> usize {

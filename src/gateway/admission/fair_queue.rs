@@ -16,7 +16,8 @@ use parking_lot::Mutex;
 /// The queues in which a connection can wait. Each has a time of its own.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum QueueKind {
-    Turns,
+    SmallSteps,
+    LargeSteps,
     Throttle,
     Writes,
     Messages,

@@ -173,7 +173,7 @@ impl Gateway {
                 return Ok(found);
             };
             let bytes = bytes_of(&found);
-            request.account().count_work(bytes);
+            request.account().count_result(bytes);
             if let Some(query) = query.filter(|_| is_large(bytes) || needed.is_some()) {
                 self.admission.0.large_reads.set(query, bytes);
             }
@@ -184,15 +184,18 @@ impl Gateway {
         }
     }
 
-    /// Waits for the turn of the present request. Errors: memory is short, and its client does not read its earlier responses.
+    /// Waits for the turn of the present request to read. Errors: memory is short, and its client does not read its earlier responses.
     pub(crate) async fn await_work(&self) -> Result<(), RequestError> {
         let Some(request) = AdmittedRequest::current() else {
             return Ok(());
         };
         let account = request.account();
+        let expected_bytes = account.result_bytes();
         if !account.may_work() {
-            Box::pin(account.turn()).await;
+            Box::pin(account.turn(expected_bytes)).await;
         }
+        // Its result is counted only at its end, and further reads would begin meanwhile.
+        self.admission.0.turns.count(expected_bytes);
         account.check_share(MemoryKind::Output, 0, || WorkClass::Usual)
     }
 }

@@ -186,9 +186,7 @@ fn other_tasks_and_calm_clients_run_between_the_slices_of_a_burst() {
         for _ in 0..500 {
             let (greedy, done) = (greedy.clone(), done.clone());
             burst.spawn(async move {
-                if !greedy.may_work() {
-                    greedy.turn().await;
-                }
+                greedy.begin_work(0).await;
                 greedy.count_work(MIB);
                 *done.lock() += 1;
             });
@@ -196,9 +194,34 @@ fn other_tasks_and_calm_clients_run_between_the_slices_of_a_burst() {
         while admission.load().waiting < 400 {
             yield_now().await;
         }
-        calm.turn().await;
+        calm.turn(0).await;
         assert!(*done.lock() < 50, "{done:?}");
         burst.join().await;
         assert_eq!((*done.lock(), admission.load().waiting), (500, 0));
+    });
+}
+
+#[test]
+fn small_steps_pass_the_large_ones_of_many_connections_and_starve_none() {
+    block_on(async {
+        let (admission, _backstop) = guarded();
+        let done = Arc::new(Mutex::new(0));
+        let mut burst = Tasks::default();
+        for _ in 0..200 {
+            let (greedy, done) = (connect(&admission, 1), done.clone());
+            burst.spawn(async move {
+                greedy.begin_work(MIB).await;
+                *done.lock() += 1;
+            });
+        }
+        while *done.lock() < 10 {
+            yield_now().await;
+        }
+        let calm = connect(&admission, 2);
+        for _ in 0..10 {
+            calm.begin_work(100).await;
+        }
+        assert!((11..50).contains(&*done.lock()), "{done:?}");
+        burst.join().await;
     });
 }

@@ -96,7 +96,7 @@ const SILENCE_AT_STOP: Duration = Duration::from_secs(1);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// The work of a new connection, as the number of bytes that take as long to read and send.
-const SETUP_WORK: usize = 64 << 10;
+const SETUP_WORK: usize = 24 << 10;
 
 /// The work of a new connection with its handshake, in the same unit.
 const HANDSHAKE_WORK: usize = 512 << 10;
@@ -316,10 +316,9 @@ impl<H: PortProtocol> ServerPort<H> {
             })
         };
         // Established connections pass a storm of new ones.
-        account.count_work(if is_tls { HANDSHAKE_WORK } else { SETUP_WORK });
-        if !account.may_work() {
-            account.turn().await;
-        }
+        account
+            .begin_work(if is_tls { HANDSHAKE_WORK } else { SETUP_WORK })
+            .await;
         match &self.tls {
             Some(tls) if is_tls => match tls.accept(stream).await {
                 Ok(stream) => {

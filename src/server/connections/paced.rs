@@ -35,16 +35,17 @@ pub(super) struct Paced<S> {
 struct TurnWait(Option<Pin<Box<dyn Future<Output = ()> + Send>>>);
 
 impl TurnWait {
-    /// Waits for the turn of work, unless the socket would keep that waiting anyway.
+    /// Waits for the turn of work of at least so many bytes, unless the socket would keep that waiting anyway.
     fn poll(
         &mut self,
         account: &Arc<ClientAccount>,
+        bytes: usize,
         cx: &mut Context<'_>,
         is_ready: impl FnOnce(&mut Context<'_>) -> bool,
     ) -> Poll<()> {
         if self.0.is_none() && !account.may_work() && is_ready(cx) {
             let account = account.clone();
-            self.0 = Some(Box::pin(async move { account.turn().await }));
+            self.0 = Some(Box::pin(async move { account.turn(bytes).await }));
         }
         if let Some(turn) = &mut self.0 {
             ready!(turn.as_mut().poll(cx));
@@ -76,7 +77,7 @@ impl<S: Unpin> Paced<S> {
             return write(Pin::new(&mut self.inner), cx);
         }
         let socket = (self.socket)(&self.inner);
-        ready!((self.writing).poll(&self.account, cx, |cx| {
+        ready!((self.writing).poll(&self.account, bytes, cx, |cx| {
             socket.poll_write_ready(cx).is_ready()
         }));
         let written = ready!(write(Pin::new(&mut self.inner), cx))?;
@@ -93,7 +94,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Paced<S> {
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let socket = (this.socket)(&this.inner);
-        ready!((this.reading).poll(&this.account, cx, |cx| {
+        ready!((this.reading).poll(&this.account, 0, cx, |cx| {
             socket.poll_read_ready(cx).is_ready()
         }));
         let before = buffer.filled().len();

@@ -38,11 +38,14 @@ impl StreamAdmission {
         })
     }
 
-    /// Returns the memory of a page that is about to be sent; `None` if it is small.
-    pub fn take_page(&self, page: &WatchPage) -> Option<Charge> {
+    /// Waits for the turn of a page that is about to be sent, and returns its memory. A small one needs neither.
+    pub async fn take_page(&self, page: &WatchPage) -> Option<Charge> {
         self.read_ahead.clear();
-        let bytes = page.bytes();
-        (bytes > SMALL_PAGE_BYTES).then(|| self.request.account().charge_output(bytes))
+        let bytes = Some(page.bytes()).filter(|bytes| *bytes > SMALL_PAGE_BYTES)?;
+        let account = self.request.account();
+        let memory = account.charge_output(bytes);
+        account.begin_work(bytes).await;
+        Some(memory)
     }
 
     /// Waits before previous values are read for this stream alone, while the node lacks memory.
