@@ -131,9 +131,30 @@ const URGENT: [&str; 4] = [
     "Lock/Unlock",
 ];
 
+/// The methods whose calls last as long as their clients want.
+const LASTING: [&str; 7] = [
+    "Watch/Watch",
+    "Lease/LeaseKeepAlive",
+    "Lock/Lock",
+    "Election/Campaign",
+    "Election/Observe",
+    "Health/Watch",
+    "ServerReflection/ServerReflectionInfo",
+];
+
+/// Returns the name of the row of a path.
+fn row_of(path: &str) -> &str {
+    path.rsplit_once('.').map_or(path, |(_, method)| method)
+}
+
+/// Returns true if a call with this path lasts as long as its client wants.
+pub(crate) fn is_lasting(path: &str) -> bool {
+    LASTING.contains(&row_of(path))
+}
+
 /// Returns the class of a call or a request with this path.
 pub fn class_of(path: &str) -> WorkClass {
-    let method = path.rsplit_once('.').map_or(path, |(_, method)| method);
+    let method = row_of(path);
     match Need::of(method) {
         Ok(Need::Root | Need::Nothing) => WorkClass::Urgent,
         _ if URGENT.contains(&method) => WorkClass::Urgent,

@@ -11,13 +11,12 @@ use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
 
 use axum::{BoxError, Router, response::IntoResponse};
 use bytes::Bytes;
-use hyper::{Request, Response};
+use hyper::{HeaderMap, Request, Response};
 use tonic::{Status, body::Body, codegen::Service, service::Routes};
 
+use self::kv_calls::KvMethod;
 pub(super) use self::long_requests::LongRequests;
-use self::{kv_calls::KvMethod, long_requests::QUEUED_CALLS};
 use super::{
-    client_services::STREAMING_SERVICES,
     connections::{Handler, PendingResponse, RequestBody, is_grpc},
     http::{asked_timeout, error::HttpError},
     json::without_beta,
@@ -26,21 +25,15 @@ use super::{
 };
 use crate::{
     api::{
-        access::class_of,
-        auth::Credentials,
-        grpc::{KvService, WatchService, credentials_in, errors},
+        grpc::{KvService, WatchService, admit_lasting_call, errors, refusal_of_call},
         offload::Offload,
     },
     env::task::{Semaphore, timeout},
-    gateway::admission::WorkClass,
     node::RequestError,
 };
 
 /// The beginning of the paths whose requests open a connection to another member.
 const REPORTS_PATH: &str = "/v1/members/";
-
-/// The call whose responses follow the leader of an election.
-const OBSERVE: &str = "/v3electionpb.Election/Observe";
 
 /// The time that a request for a report waits for its turn.
 const REPORT_WAIT: Duration = Duration::from_secs(2);
@@ -75,8 +68,14 @@ impl GrpcServices {
     }
 
     fn call_other(&self, request: Request<MessageReader>) -> PendingResponse {
-        if let Err(error) = self.admit_stream(&request) {
-            return Box::pin(std::future::ready(errors::of_request(error).into_http()));
+        if let Err(status) = admit_lasting_call(
+            &self.rules.gateway,
+            request.body().memory().admitted(),
+            request.uri().path(),
+            request.headers(),
+            request.extensions().get().cloned(),
+        ) {
+            return Box::pin(std::future::ready(status.into_http()));
         }
         if watch_stream::is_watch(&request) {
             return Box::pin(watch_stream::call(self.watches.clone(), request));
@@ -89,29 +88,6 @@ impl GrpcServices {
             let Ok(response) = call.await;
             response
         })
-    }
-
-    /// Admits a call as a stream if it lasts as long as its client wants. Errors: its connection has its share of those.
-    fn admit_stream(&self, request: &Request<MessageReader>) -> Result<(), RequestError> {
-        let path = request.uri().path();
-        let mut lasting = STREAMING_SERVICES
-            .iter()
-            .chain(&QUEUED_CALLS)
-            .chain([&OBSERVE]);
-        if !lasting.any(|it| path.starts_with(it)) {
-            return Ok(());
-        }
-        let Credentials { token, common_name } =
-            credentials_in(request.headers(), request.extensions().get().cloned());
-        let is_stranger = token.is_none()
-            && common_name.is_none()
-            && self.rules.gateway.settings().auth.is_enabled();
-        let class = if is_stranger {
-            WorkClass::Stranger
-        } else {
-            class_of(path)
-        };
-        request.body().memory().admitted().begin_stream(class)
     }
 
     /// Executes a call from a connection.
@@ -179,6 +155,10 @@ impl Handler for ClientHandler {
             let response = cutoff.limit(pin!(response)).await;
             response.unwrap_or_else(|error| HttpError::from(error).into_response().map(Body::new))
         })
+    }
+
+    fn refusal(&self, headers: &HeaderMap, error: RequestError) -> Status {
+        refusal_of_call(&self.grpc.rules.gateway, headers, error)
     }
 }
 

@@ -14,6 +14,7 @@
 
 mod auth;
 mod backup;
+mod call_admission;
 mod cluster;
 mod concurrency;
 pub mod errors;
@@ -29,6 +30,7 @@ mod watch_pace;
 mod watch_session;
 
 pub use auth::AuthService;
+pub use call_admission::{admit_lasting_call, refusal_of_call};
 pub use cluster::ClusterService;
 pub use concurrency::ConcurrencyService;
 pub use frontend::{Frontend, credentials_in, requires_leader_in, timeout_in};

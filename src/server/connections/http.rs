@@ -21,7 +21,6 @@ use super::{
     is_plain_read, response_body::ResponseBody,
 };
 use crate::{
-    api::grpc::errors,
     env::task::select,
     http::error::HttpError,
     tls::{HANDSHAKE_TIMEOUT, Security},
@@ -73,13 +72,17 @@ impl ServerPort {
         connection: &Arc<OpenConnection>,
     ) -> impl Future<Output = Result<Response<Body>, Infallible>> + use<> {
         let is_grpc = is_grpc(&request);
-        let state = RequestState::begin(connection, request.uri().path());
-        let response = state.map(|state| self.execute_admitted(request, is_grpc, state));
+        let response = match RequestState::begin(connection, request.uri().path()) {
+            Ok(state) => Ok(self.execute_admitted(request, is_grpc, state)),
+            Err(error) if is_grpc => {
+                Err(self.handler.refusal(request.headers(), error).into_http())
+            }
+            Err(error) => Err(HttpError::from(error).into_response().map(Body::new)),
+        };
         async move {
             Ok(match response {
                 Ok(response) => response.await,
-                Err(error) if is_grpc => errors::of_request(error).into_http(),
-                Err(error) => HttpError::from(error).into_response().map(Body::new),
+                Err(refusal) => refusal,
             })
         }
     }

@@ -41,14 +41,14 @@ mod unread;
 
 use std::{io, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
-use hyper::{Request, Response};
+use hyper::{HeaderMap, Request, Response};
 use sisyphus_env::movable;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
     task::JoinSet,
 };
-use tonic::body::Body;
+use tonic::{Status, body::Body};
 
 pub(super) use self::{
     files::FileShares,
@@ -78,6 +78,7 @@ use crate::{
     api::{
         access::class_of,
         auth::{CommonName, common_name},
+        grpc::errors,
     },
     env::task::{select, sleep, timeout, watch},
     gateway::admission::{AdmittedRequest, ClientAccount, UsedMemory},
@@ -109,6 +110,11 @@ pub(super) trait Handler: Send + Sync + 'static {
     /// Executes a request. Its extensions contain [`Security::Tls`] if it was encrypted, and the [`CommonName`] of the
     /// client's certificate if there is one. Unless it belongs to gRPC, they contain its [`RequestMemory`].
     fn call(&self, request: Request<RequestBody>) -> PendingResponse;
+
+    /// Returns the status of a gRPC call with these headers that is not admitted.
+    fn refusal(&self, _headers: &HeaderMap, error: RequestError) -> Status {
+        errors::of_request(error)
+    }
 }
 
 /// The handler of an HTTP port. All ports have this one type, so that the code of connections is compiled once.

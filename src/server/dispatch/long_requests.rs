@@ -20,8 +20,7 @@ use crate::{
 };
 
 /// The calls that wait for their turn as long as their client does, and end by their own rules.
-pub(super) const QUEUED_CALLS: [&str; 2] =
-    ["/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"];
+const QUEUED_CALLS: [&str; 2] = ["/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"];
 
 /// The time in which a request that reaches its own timeout can tell that it had no effect.
 const MARGIN: Duration = Duration::from_millis(250);

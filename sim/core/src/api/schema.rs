@@ -8,7 +8,7 @@ use crate::trace::describe_api_message;
 
 /// Defines the two types from the methods.
 macro_rules! methods {
-    ($($method:ident($request:ty) -> $response:ty;)*) => {
+    ($($row:literal => $method:ident($request:ty) -> $response:ty;)*) => {
         /// A request, or a message on a stream of requests. A variant has the name of its method.
         #[derive(Clone, Debug, PartialEq)]
         pub enum ApiRequest {
@@ -26,6 +26,13 @@ macro_rules! methods {
             pub fn method(&self) -> &'static str {
                 match self {
                     $(ApiRequest::$method(_) => stringify!($method),)*
+                }
+            }
+
+            /// Returns the end of the method's path: its service and its name.
+            pub fn path(&self) -> &'static str {
+                match self {
+                    $(ApiRequest::$method(_) => $row,)*
                 }
             }
 
@@ -52,54 +59,54 @@ macro_rules! methods {
 }
 
 methods! {
-    Range(pb::RangeRequest) -> pb::RangeResponse;
-    RangeStream(pb::RangeRequest) -> Vec<pb::RangeStreamResponse>;
-    Put(pb::PutRequest) -> pb::PutResponse;
-    DeleteRange(pb::DeleteRangeRequest) -> pb::DeleteRangeResponse;
-    Txn(pb::TxnRequest) -> pb::TxnResponse;
-    Compact(pb::CompactionRequest) -> pb::CompactionResponse;
-    Watch(pb::WatchRequest) -> pb::WatchResponse;
-    LeaseGrant(pb::LeaseGrantRequest) -> pb::LeaseGrantResponse;
-    LeaseRevoke(pb::LeaseRevokeRequest) -> pb::LeaseRevokeResponse;
-    LeaseKeepAlive(pb::LeaseKeepAliveRequest) -> pb::LeaseKeepAliveResponse;
-    LeaseTimeToLive(pb::LeaseTimeToLiveRequest) -> pb::LeaseTimeToLiveResponse;
-    LeaseLeases(pb::LeaseLeasesRequest) -> pb::LeaseLeasesResponse;
-    MemberAdd(pb::MemberAddRequest) -> pb::MemberAddResponse;
-    MemberRemove(pb::MemberRemoveRequest) -> pb::MemberRemoveResponse;
-    MemberUpdate(pb::MemberUpdateRequest) -> pb::MemberUpdateResponse;
-    MemberPromote(pb::MemberPromoteRequest) -> pb::MemberPromoteResponse;
-    MemberList(pb::MemberListRequest) -> pb::MemberListResponse;
-    Alarm(pb::AlarmRequest) -> pb::AlarmResponse;
-    Status(pb::StatusRequest) -> pb::StatusResponse;
-    MoveLeader(pb::MoveLeaderRequest) -> pb::MoveLeaderResponse;
-    Defragment(pb::DefragmentRequest) -> pb::DefragmentResponse;
-    Hash(pb::HashRequest) -> pb::HashResponse;
-    HashKv(pb::HashKvRequest) -> pb::HashKvResponse;
-    Snapshot(pb::SnapshotRequest) -> Vec<pb::SnapshotResponse>;
-    AuthEnable(pb::AuthEnableRequest) -> pb::AuthEnableResponse;
-    AuthDisable(pb::AuthDisableRequest) -> pb::AuthDisableResponse;
-    AuthStatus(pb::AuthStatusRequest) -> pb::AuthStatusResponse;
-    Authenticate(pb::AuthenticateRequest) -> pb::AuthenticateResponse;
-    UserAdd(pb::AuthUserAddRequest) -> pb::AuthUserAddResponse;
-    UserGet(pb::AuthUserGetRequest) -> pb::AuthUserGetResponse;
-    UserList(pb::AuthUserListRequest) -> pb::AuthUserListResponse;
-    UserDelete(pb::AuthUserDeleteRequest) -> pb::AuthUserDeleteResponse;
-    UserChangePassword(pb::AuthUserChangePasswordRequest) -> pb::AuthUserChangePasswordResponse;
-    UserGrantRole(pb::AuthUserGrantRoleRequest) -> pb::AuthUserGrantRoleResponse;
-    UserRevokeRole(pb::AuthUserRevokeRoleRequest) -> pb::AuthUserRevokeRoleResponse;
-    RoleAdd(pb::AuthRoleAddRequest) -> pb::AuthRoleAddResponse;
-    RoleGet(pb::AuthRoleGetRequest) -> pb::AuthRoleGetResponse;
-    RoleList(pb::AuthRoleListRequest) -> pb::AuthRoleListResponse;
-    RoleDelete(pb::AuthRoleDeleteRequest) -> pb::AuthRoleDeleteResponse;
-    RoleGrantPermission(pb::AuthRoleGrantPermissionRequest) -> pb::AuthRoleGrantPermissionResponse;
-    RoleRevokePermission(pb::AuthRoleRevokePermissionRequest) -> pb::AuthRoleRevokePermissionResponse;
-    Lock(lock::LockRequest) -> lock::LockResponse;
-    Unlock(lock::UnlockRequest) -> lock::UnlockResponse;
-    Campaign(election::CampaignRequest) -> election::CampaignResponse;
-    Proclaim(election::ProclaimRequest) -> election::ProclaimResponse;
-    Leader(election::LeaderRequest) -> election::LeaderResponse;
-    Observe(election::LeaderRequest) -> election::LeaderResponse;
-    Resign(election::ResignRequest) -> election::ResignResponse;
+    "KV/Range" => Range(pb::RangeRequest) -> pb::RangeResponse;
+    "KV/RangeStream" => RangeStream(pb::RangeRequest) -> Vec<pb::RangeStreamResponse>;
+    "KV/Put" => Put(pb::PutRequest) -> pb::PutResponse;
+    "KV/DeleteRange" => DeleteRange(pb::DeleteRangeRequest) -> pb::DeleteRangeResponse;
+    "KV/Txn" => Txn(pb::TxnRequest) -> pb::TxnResponse;
+    "KV/Compact" => Compact(pb::CompactionRequest) -> pb::CompactionResponse;
+    "Watch/Watch" => Watch(pb::WatchRequest) -> pb::WatchResponse;
+    "Lease/LeaseGrant" => LeaseGrant(pb::LeaseGrantRequest) -> pb::LeaseGrantResponse;
+    "Lease/LeaseRevoke" => LeaseRevoke(pb::LeaseRevokeRequest) -> pb::LeaseRevokeResponse;
+    "Lease/LeaseKeepAlive" => LeaseKeepAlive(pb::LeaseKeepAliveRequest) -> pb::LeaseKeepAliveResponse;
+    "Lease/LeaseTimeToLive" => LeaseTimeToLive(pb::LeaseTimeToLiveRequest) -> pb::LeaseTimeToLiveResponse;
+    "Lease/LeaseLeases" => LeaseLeases(pb::LeaseLeasesRequest) -> pb::LeaseLeasesResponse;
+    "Cluster/MemberAdd" => MemberAdd(pb::MemberAddRequest) -> pb::MemberAddResponse;
+    "Cluster/MemberRemove" => MemberRemove(pb::MemberRemoveRequest) -> pb::MemberRemoveResponse;
+    "Cluster/MemberUpdate" => MemberUpdate(pb::MemberUpdateRequest) -> pb::MemberUpdateResponse;
+    "Cluster/MemberPromote" => MemberPromote(pb::MemberPromoteRequest) -> pb::MemberPromoteResponse;
+    "Cluster/MemberList" => MemberList(pb::MemberListRequest) -> pb::MemberListResponse;
+    "Maintenance/Alarm" => Alarm(pb::AlarmRequest) -> pb::AlarmResponse;
+    "Maintenance/Status" => Status(pb::StatusRequest) -> pb::StatusResponse;
+    "Maintenance/MoveLeader" => MoveLeader(pb::MoveLeaderRequest) -> pb::MoveLeaderResponse;
+    "Maintenance/Defragment" => Defragment(pb::DefragmentRequest) -> pb::DefragmentResponse;
+    "Maintenance/Hash" => Hash(pb::HashRequest) -> pb::HashResponse;
+    "Maintenance/HashKV" => HashKv(pb::HashKvRequest) -> pb::HashKvResponse;
+    "Maintenance/Snapshot" => Snapshot(pb::SnapshotRequest) -> Vec<pb::SnapshotResponse>;
+    "Auth/AuthEnable" => AuthEnable(pb::AuthEnableRequest) -> pb::AuthEnableResponse;
+    "Auth/AuthDisable" => AuthDisable(pb::AuthDisableRequest) -> pb::AuthDisableResponse;
+    "Auth/AuthStatus" => AuthStatus(pb::AuthStatusRequest) -> pb::AuthStatusResponse;
+    "Auth/Authenticate" => Authenticate(pb::AuthenticateRequest) -> pb::AuthenticateResponse;
+    "Auth/UserAdd" => UserAdd(pb::AuthUserAddRequest) -> pb::AuthUserAddResponse;
+    "Auth/UserGet" => UserGet(pb::AuthUserGetRequest) -> pb::AuthUserGetResponse;
+    "Auth/UserList" => UserList(pb::AuthUserListRequest) -> pb::AuthUserListResponse;
+    "Auth/UserDelete" => UserDelete(pb::AuthUserDeleteRequest) -> pb::AuthUserDeleteResponse;
+    "Auth/UserChangePassword" => UserChangePassword(pb::AuthUserChangePasswordRequest) -> pb::AuthUserChangePasswordResponse;
+    "Auth/UserGrantRole" => UserGrantRole(pb::AuthUserGrantRoleRequest) -> pb::AuthUserGrantRoleResponse;
+    "Auth/UserRevokeRole" => UserRevokeRole(pb::AuthUserRevokeRoleRequest) -> pb::AuthUserRevokeRoleResponse;
+    "Auth/RoleAdd" => RoleAdd(pb::AuthRoleAddRequest) -> pb::AuthRoleAddResponse;
+    "Auth/RoleGet" => RoleGet(pb::AuthRoleGetRequest) -> pb::AuthRoleGetResponse;
+    "Auth/RoleList" => RoleList(pb::AuthRoleListRequest) -> pb::AuthRoleListResponse;
+    "Auth/RoleDelete" => RoleDelete(pb::AuthRoleDeleteRequest) -> pb::AuthRoleDeleteResponse;
+    "Auth/RoleGrantPermission" => RoleGrantPermission(pb::AuthRoleGrantPermissionRequest) -> pb::AuthRoleGrantPermissionResponse;
+    "Auth/RoleRevokePermission" => RoleRevokePermission(pb::AuthRoleRevokePermissionRequest) -> pb::AuthRoleRevokePermissionResponse;
+    "Lock/Lock" => Lock(lock::LockRequest) -> lock::LockResponse;
+    "Lock/Unlock" => Unlock(lock::UnlockRequest) -> lock::UnlockResponse;
+    "Election/Campaign" => Campaign(election::CampaignRequest) -> election::CampaignResponse;
+    "Election/Proclaim" => Proclaim(election::ProclaimRequest) -> election::ProclaimResponse;
+    "Election/Leader" => Leader(election::LeaderRequest) -> election::LeaderResponse;
+    "Election/Observe" => Observe(election::LeaderRequest) -> election::LeaderResponse;
+    "Election/Resign" => Resign(election::ResignRequest) -> election::ResignResponse;
 }
 
 impl ApiRequest {

@@ -9,16 +9,19 @@
 use std::{sync::Arc, time::Duration};
 
 use sisyphus::{
-    api::grpc::errors,
+    api::{
+        access::class_of,
+        grpc::{admit_lasting_call, refusal_of_call},
+    },
     env::rare,
-    gateway::admission::{AdmittedRequest, UNCOUNTED_BYTES, WorkClass},
+    gateway::admission::{AdmittedRequest, UNCOUNTED_BYTES},
 };
 use tokio::time::sleep;
 use tonic::Status;
 
 use super::{World, api_handler::CallHandler};
 use crate::{
-    api::{ApiResponse, CallerConnection, Credential},
+    api::{ApiResponse, CallerConnection},
     oracle::{OracleResult, Violation},
 };
 
@@ -31,26 +34,24 @@ impl CallHandler {
         &self,
         connection: &CallerConnection,
     ) -> Result<Arc<AdmittedRequest>, Status> {
-        let request = &self.operation.request;
-        let is_stranger = matches!(self.operation.credential, Credential::Missing)
-            && self.services.gateway.settings().auth.is_enabled();
-        let class = match is_stranger {
-            true => WorkClass::Stranger,
-            false => WorkClass::Usual,
-        };
-        let admitted = (connection.account.begin(|| WorkClass::Usual)).and_then(|admitted| {
-            if request.is_stream() || request.is_blocking() {
-                admitted.begin_stream(class)?;
-            }
-            Ok(admitted)
-        });
+        let gateway = &self.services.gateway;
+        let request = self.request();
+        let path = request.get_ref().path();
+        let headers = request.metadata().as_ref();
+        let admitted = (connection.account.begin(|| class_of(path)))
+            .map_err(|error| refusal_of_call(gateway, headers, error))
+            .and_then(|admitted| {
+                let common_name = request.extensions().get().cloned();
+                admit_lasting_call(gateway, &admitted, path, headers, common_name)?;
+                Ok(admitted)
+            });
         if admitted.is_err() && connection.is_calm() {
             self.violate(
                 "LIVE",
                 "is refused, although it is the only call of its connection",
             );
         }
-        admitted.map_err(errors::of_request)
+        admitted
     }
 
     /// Checks that a large response has its memory, and keeps that until the client has read it.

@@ -116,7 +116,7 @@ impl CallHandler {
         })));
     }
 
-    fn request(&self) -> Request<ApiRequest> {
+    pub(super) fn request(&self) -> Request<ApiRequest> {
         let operation = &self.operation;
         let mut request = Request::new(operation.request.clone());
         if let Some(ms) = operation.timeout_ms {
