@@ -23,7 +23,9 @@ async fn requests_in_the_shapes_of_kube_apiserver_are_answered_as_by_etcd() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recording_of_kube_apiserver_is_answered_as_by_etcd() {
-    replay("kube-apiserver", include_str!("apiserver.jsonl")).await;
+    // No lease has expired in the recording, so none may in a slow replay.
+    let recording = include_str!("apiserver.jsonl").replace(r#""TTL":15}"#, r#""TTL":3600}"#);
+    replay("kube-apiserver", &recording).await;
 }
 
 async fn replay(name: &str, recording: &str) {
