@@ -64,7 +64,7 @@ pub(super) struct RunArgs {
     no_shrink: bool,
     #[command(flatten)]
     side: SideArgs,
-    /// Only the seeds that have this scenario.
+    /// Only the seeds that have this scenario. It decides the kind of run, also beside --migration.
     #[arg(long, value_enum, conflicts_with = "engine")]
     scenario: Option<Scenario>,
     /// Output format: JSON has one line per failure, and one with the totals.
@@ -115,7 +115,7 @@ pub(super) fn execute(args: RunArgs) -> Result<ExitCode, String> {
         let run = run_seeds(kind, seeds, jobs, args.twice, side_scenario, goes_on);
         let interrupted = interrupt.release(first + run.seeds);
         let Some((plan, violation)) = &run.first_failure else {
-            return Ok(interrupted.unwrap_or(ExitCode::SUCCESS));
+            return interrupted.map_or_else(|| passed(run.seeds), Ok);
         };
         if !args.no_shrink && interrupted.is_none() {
             out!("\n{}", shrink_and_save(plan, violation)?);
@@ -155,7 +155,7 @@ pub(super) fn execute(args: RunArgs) -> Result<ExitCode, String> {
     }
     let interrupted = interrupt.release(next);
     let Some(seed) = run.first_failure else {
-        return Ok(interrupted.unwrap_or(ExitCode::SUCCESS));
+        return interrupted.map_or_else(|| passed(run.totals.seeds), Ok);
     };
     if !args.no_shrink && interrupted.is_none() {
         let shrunk = super::shrink::shrink_failure(&PlanChoice::of_seed(seed), jobs)?;
@@ -164,6 +164,16 @@ pub(super) fn execute(args: RunArgs) -> Result<ExitCode, String> {
         }
     }
     Ok(super::exit_code(run.totals.failed.keys().copied()))
+}
+
+/// Returns the exit code after so many seeds without a failure. Errors: none has run.
+fn passed(seeds: u64) -> Result<ExitCode, String> {
+    match seeds {
+        0 => {
+            Err("no seed has run: widen --seeds or --minutes until one has the scenario".to_owned())
+        }
+        _ => Ok(ExitCode::SUCCESS),
+    }
 }
 
 impl Campaign {
@@ -247,6 +257,12 @@ mod tests {
         assert!(names("5", "cargo sim replay 5,"));
         assert!(names("5..9", "cargo sim run --seeds 5..9"));
         assert!(names("min.json", "cargo sim replay min.json"));
+    }
+
+    #[test]
+    fn a_run_without_a_seed_is_no_pass() {
+        assert!(passed(0).is_err());
+        assert_eq!(passed(1), Ok(ExitCode::SUCCESS));
     }
 
     #[test]
