@@ -181,7 +181,7 @@ pub(super) fn read_text(field: &str, file: &Path) -> Result<String, ConfigError>
             field,
             file.display(),
             &problem,
-            "use a file of settings that this user can read",
+            "use a text file of settings, of at most 1 MiB, that this user can read",
         )
     })
 }
