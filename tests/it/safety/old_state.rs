@@ -100,6 +100,8 @@ async fn a_node_whose_writes_a_majority_has_lost_sets_its_data_aside_and_raises_
     })
     .await;
     one.must("lease/grant", json!({ "TTL": 600 })).await;
+    // A node that does not know that version yet cannot tell the outcome of a write to a lost leader.
+    cluster.caught_up().await;
     cluster.kill(0);
     two.put("key", MARK).await;
     // The log of node 3 ends in a later term than the others remember.
