@@ -9,10 +9,7 @@ use std::{
     },
 };
 
-use crate::{
-    certificates::logged,
-    support::{Cluster, PATIENCE},
-};
+use crate::support::{Cluster, PATIENCE};
 use bytes::Bytes;
 use serde_json::Value;
 use sisyphus::{
@@ -258,7 +255,7 @@ async fn members_are_added_removed_and_replaced_under_load_without_data_loss() {
     cluster.kill(wiped);
     cluster.restart(wiped);
     sicli_cluster(&cluster, &["transfer-leader", &format!("node-{before}")]);
-    logged(&cluster, wiped, &format!("s0: n{after} leads")).await;
+    assert_eq!(cluster.leader().await, wiped);
     writer.wait_for_more(WRITES).await;
 
     assert_nothing_lost(&cluster, load, writer, &history).await;

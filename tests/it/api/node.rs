@@ -8,6 +8,7 @@ use sisyphus::{
     types::NodeId,
 };
 
+use crate::support::ELECTION_TICKS;
 pub use crate::support::TempDir;
 
 /// Timeout of every step; long enough for a loaded machine, and not reached in a successful test.
@@ -41,6 +42,7 @@ pub fn config(node: u64, count: u64, dir: &Path) -> Config {
         history: HistoryLimit::default(),
         limits: Limits {
             value_bytes_max: 64 << 10,
+            election_ticks: ELECTION_TICKS,
             ..Limits::default()
         },
     }

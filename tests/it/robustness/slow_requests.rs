@@ -12,7 +12,7 @@ use crate::{
 /// The election timeout is 3 seconds or more, so that the leader waits for the paused followers.
 const ARGUMENTS: [&str; 6] = [
     "--limit",
-    "tick_ms=500",
+    "tick_ms=200",
     "--limit",
     "slow_request_ms=100",
     "--log",

@@ -5,7 +5,6 @@ use sisyphus::rpc::proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use super::{await_map, fill, key, revisions, sicli, watch};
 use crate::{
     api::call::{RawCall, connect},
-    certificates::logged,
     robustness::run,
     support::Cluster,
 };
@@ -76,7 +75,7 @@ async fn a_standby_is_a_full_member_that_syncs_rarely() {
 async fn a_standby_can_lead_and_all_nodes_can_vote() {
     let (cluster, _, idle) = with_idle_node("standby-leads").await;
     sicli(&cluster, &format!("cluster transfer-leader {}", idle + 1));
-    logged(&cluster, idle, &format!("s0: n{} leads", idle + 1)).await;
+    assert_eq!(cluster.leader().await, idle);
     for (count, voters) in [("all", 7), ("3", 3)] {
         sicli(&cluster, &format!("shard voters {count}"));
         await_map(&cluster, 0, |map| map.groups[0].voters.len() == voters).await;

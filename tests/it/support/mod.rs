@@ -36,6 +36,10 @@ pub use self::{
 /// Timeout of every step; long enough for a loaded machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
+/// The election timeout of nodes, in ticks, unless a test sets its own. Tests share few cores, and pauses as long as the default of
+/// 150 ms would replace the leader that a test has chosen.
+pub const ELECTION_TICKS: u32 = 16;
+
 /// Timeout of a status request.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -290,6 +294,7 @@ impl Cluster {
             .arg("serve")
             .args(own)
             .args(self.redis.get(at).map(|it| format!("--listen-resp={it}")))
+            .arg(format!("--limit=election_ticks={ELECTION_TICKS}"))
             .args(arguments)
             .stdout(log.try_clone().unwrap())
             .stderr(log)
