@@ -131,25 +131,35 @@ const URGENT: [&str; 4] = [
     "Lock/Unlock",
 ];
 
-/// The methods whose calls last as long as their clients want.
-const LASTING: [&str; 7] = [
-    "Watch/Watch",
-    "Lease/LeaseKeepAlive",
-    "Lock/Lock",
-    "Election/Campaign",
-    "Election/Observe",
-    "Health/Watch",
-    "ServerReflection/ServerReflectionInfo",
-];
+/// The way in which a call lasts as long as its client wants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LastingCall {
+    /// Its messages may begin at any time.
+    Stream,
+    /// It waits for a lock, and ends by its own rules.
+    Queued,
+    /// It has one request, and responses at any time.
+    Subscription,
+}
+
+impl LastingCall {
+    /// Returns the kind of a call with this path; `None` if it ends with its one response.
+    pub fn of(path: &str) -> Option<LastingCall> {
+        match row_of(path) {
+            "Watch/Watch"
+            | "Lease/LeaseKeepAlive"
+            | "Health/Watch"
+            | "ServerReflection/ServerReflectionInfo" => Some(LastingCall::Stream),
+            "Lock/Lock" | "Election/Campaign" => Some(LastingCall::Queued),
+            "Election/Observe" => Some(LastingCall::Subscription),
+            _ => None,
+        }
+    }
+}
 
 /// Returns the name of the row of a path.
 fn row_of(path: &str) -> &str {
     path.rsplit_once('.').map_or(path, |(_, method)| method)
-}
-
-/// Returns true if a call with this path lasts as long as its client wants.
-pub(crate) fn is_lasting(path: &str) -> bool {
-    LASTING.contains(&row_of(path))
 }
 
 /// Returns the class of a call or a request with this path.

@@ -31,14 +31,6 @@ use crate::{
 /// transport rejects larger messages; up to this size, validation names the field that is too large.
 const MESSAGE_OVERHEAD: usize = 2 << 20;
 
-/// The paths of client calls whose messages may begin at any time.
-pub(super) const STREAMING_SERVICES: &[&str] = &[
-    "/etcdserverpb.Watch/",
-    "/etcdserverpb.Lease/LeaseKeepAlive",
-    "/grpc.health.v1.Health/Watch",
-    "/grpc.reflection.",
-];
-
 impl Ports<'_> {
     /// Returns the state of the HTTP routes.
     pub(super) fn app(&self) -> App {

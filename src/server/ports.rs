@@ -14,7 +14,6 @@ pub(super) use self::member_list::{
 use self::{client_filter::ClientFilter, http_only::HttpOnlyHandler, member_list::PeerHandler};
 use super::{
     certificates::Certificates,
-    client_services::STREAMING_SERVICES,
     connections::{
         BodyRules, ConnectionLimits, FileShares, Http2Settings, NodeMemory, RespPort, ServerPort,
         SharedHandler,
@@ -30,6 +29,7 @@ use super::{
 };
 use crate::{
     api::{
+        access::LastingCall,
         auth::Tokens,
         grpc::{ClusterService, Frontend},
         resp::SharedServices,
@@ -171,7 +171,7 @@ impl Ports<'_> {
                 timeout: self.body_timeout(),
                 assumed_bytes: value_bytes_max,
             },
-            streams: STREAMING_SERVICES,
+            is_stream: |path| LastingCall::of(path) == Some(LastingCall::Stream),
             limits,
             handler,
         }
@@ -253,7 +253,7 @@ impl Ports<'_> {
                 timeout: self.body_timeout(),
                 assumed_bytes: SMALL_BUDGET,
             },
-            streams: &[],
+            is_stream: |_| false,
             limits: ConnectionLimits::new(connections, admission, None, &self.clock),
             handler,
         }

@@ -5,7 +5,7 @@ use tonic::{Status, codegen::http::HeaderMap};
 use super::{credentials_in, errors, requires_leader_in};
 use crate::{
     api::{
-        access::{class_of, is_lasting},
+        access::{LastingCall, class_of},
         auth::{CommonName, Credentials},
     },
     gateway::{
@@ -23,7 +23,7 @@ pub fn admit_lasting_call(
     headers: &HeaderMap,
     common_name: Option<CommonName>,
 ) -> Result<(), Status> {
-    if !is_lasting(path) {
+    if LastingCall::of(path).is_none() {
         return Ok(());
     }
     let Credentials { token, common_name } = credentials_in(headers, common_name);

@@ -103,7 +103,7 @@ impl ServerPort {
         }
         let path = parts.uri.path();
         let is_read = is_plain_read(path);
-        let is_stream = is_grpc && self.streams.iter().any(|stream| path.starts_with(stream));
+        let is_stream = is_grpc && (self.is_stream)(path);
         let mut body = RequestBody::new(body, is_grpc, self.bodies, state.clone());
         let failure = is_stream.then(|| body.begin_stream());
         if is_grpc || path.starts_with("/v3") {

@@ -146,8 +146,8 @@ pub(super) struct ServerPort<H = SharedHandler> {
     pub http2: Http2Settings,
     /// The rules for the bodies of requests.
     pub bodies: BodyRules,
-    /// The beginnings of the paths whose bodies are streams of messages.
-    pub streams: &'static [&'static str],
+    /// Returns true if the body of a gRPC call with this path is a stream of messages.
+    pub is_stream: fn(&str) -> bool,
     /// The shared limits.
     pub limits: ConnectionLimits,
     /// Executes the requests.
@@ -219,7 +219,7 @@ impl<H: PortProtocol> ServerPort<H> {
             allow_plain: self.allow_plain,
             http2: self.http2,
             bodies: self.bodies,
-            streams: self.streams,
+            is_stream: self.is_stream,
             limits: self.limits.clone(),
             handler,
         }

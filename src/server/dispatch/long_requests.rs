@@ -11,6 +11,7 @@ use tonic::body::Body;
 
 use crate::{
     api::{
+        access::LastingCall,
         grpc::{requires_leader_in, timeout_in},
         request::LEADERLESS_TIMEOUTS,
     },
@@ -18,9 +19,6 @@ use crate::{
     gateway::Gateway,
     node::RequestError,
 };
-
-/// The calls that wait for their turn as long as their client does, and end by their own rules.
-const QUEUED_CALLS: [&str; 2] = ["/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"];
 
 /// The time in which a request that reaches its own timeout can tell that it had no effect.
 const MARGIN: Duration = Duration::from_millis(250);
@@ -48,8 +46,9 @@ impl LongRequests {
 
     /// Returns the early end of a gRPC call.
     pub(super) fn of_call<B>(self: &Arc<Self>, call: &Request<B>) -> Cutoff {
+        let is_queued = || LastingCall::of(call.uri().path()) == Some(LastingCall::Queued);
         match timeout_in(call.headers()) {
-            Some(asked) if asked > self.usual && !QUEUED_CALLS.contains(&call.uri().path()) => {
+            Some(asked) if asked > self.usual && !is_queued() => {
                 self.cutoff(requires_leader_in(call.headers()))
             }
             _ => Cutoff(None),
