@@ -9,7 +9,10 @@ use std::sync::{
 };
 
 use super::{Gateway, SHARD};
-use crate::{machine::Refusal, node::RequestError};
+use crate::{
+    machine::{AuthStore, Refusal},
+    node::RequestError,
+};
 
 /// The fraction of the memory budget, as a divisor, that leases may take.
 const LEASES_PART: u64 = 4;
@@ -58,7 +61,6 @@ impl Gateway {
     pub fn ceilings(&self) -> Vec<Ceiling> {
         let (leases, agreed) =
             (self.host.stale(SHARD)).map_or((0, usize::MAX), |it| it.lease_count());
-        let (user_bytes, user_bytes_max) = self.settings().auth.size();
         vec![
             Ceiling {
                 name: "leases",
@@ -70,8 +72,8 @@ impl Gateway {
             Ceiling {
                 name: "user_bytes",
                 unit: "bytes of users and roles",
-                used: user_bytes as u64,
-                limit: user_bytes_max as u64,
+                used: self.settings().auth.bytes() as u64,
+                limit: AuthStore::bytes_max() as u64,
                 remedy: "delete users, roles or permissions that are not needed",
             },
             Ceiling {

@@ -138,13 +138,10 @@ impl fmt::Display for AuthChange {
 }
 
 impl AuthStore {
-    /// Returns the size of the users and roles, and the largest one, in bytes.
+    /// Returns the largest size of the users and roles, in bytes.
     #[doc(hidden)]
-    pub fn size(&self) -> (usize, usize) {
-        (
-            self.bytes(),
-            rare::bound("the size of the users", BYTES_MAX, 400),
-        )
+    pub fn bytes_max() -> usize {
+        rare::bound("the size of the users", BYTES_MAX, 400)
     }
 
     /// Applies a change. Errors: it is refused, and nothing has changed.
@@ -154,8 +151,7 @@ impl AuthStore {
             changed.changes += 1;
             changed.update_permitted();
         }
-        let (bytes, bytes_max) = changed.size();
-        if bytes > bytes_max {
+        if changed.bytes() > AuthStore::bytes_max() {
             return Err(AuthError::TooMany);
         }
         *self = changed;

@@ -71,7 +71,8 @@ impl AuthStore {
     }
 
     /// Returns the size of the users and roles in bytes.
-    pub(super) fn bytes(&self) -> usize {
+    #[doc(hidden)]
+    pub fn bytes(&self) -> usize {
         let mut out = Vec::new();
         self.encode(&mut out);
         out.len()
