@@ -126,33 +126,20 @@ impl Machine {
         Ok(writes)
     }
 
-    /// Writes the changes of an entry at `revision`, and lets readers see them. The entry may have changed only the revision of the
-    /// state so far.
+    /// Writes the changes of an entry at `revision`, and lets readers see them. An entry that has changed more of the state than its
+    /// revision must set [`PlannedWrites::state_before`].
     pub(crate) async fn write(
         &mut self,
-        writes: PlannedWrites,
+        mut writes: PlannedWrites,
         revision: Revision,
     ) -> Result<(), MachineError> {
-        let state_before = match writes.sliced.is_empty() {
-            true => Bytes::new(),
-            false => self.encode_state_before(),
-        };
-        self.write_after(state_before, writes, revision).await
-    }
-
-    /// Writes the changes of an entry that has found this encoded state.
-    pub(crate) async fn write_after(
-        &mut self,
-        state_before: Bytes,
-        writes: PlannedWrites,
-        revision: Revision,
-    ) -> Result<(), MachineError> {
-        let (db, state) = (self.storage.db(), &mut self.state);
-        let writes = (writes, state_before);
-        (self
-            .writer
-            .write(db, state, &self.publisher, writes, revision))
-        .await
+        if !writes.sliced.is_empty() && writes.state_before.is_empty() {
+            writes.state_before = self.encode_state_before();
+        }
+        let db = self.storage.db();
+        self.writer
+            .write(db, &mut self.state, &self.publisher, writes, revision)
+            .await
     }
 
     /// Encodes the state with the revision that readers see. A data shard skips the revisions of others before it applies an entry.

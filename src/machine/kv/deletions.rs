@@ -23,6 +23,8 @@ pub(crate) struct PlannedWrites {
     pub sliced: Vec<SlicedDeletion>,
     /// The ranges of those deletions.
     pub deleted: DeletedRanges,
+    /// The encoded state from before the entry, which a flush amid those deletions stores. Empty until it is needed.
+    pub state_before: Bytes,
     /// The place of the first change.
     first: u32,
     /// The number of all changes.

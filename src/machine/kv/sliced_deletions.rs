@@ -60,12 +60,11 @@ pub(super) async fn write(
     db: &Db,
     writes: &PlannedWrites,
     revision: Revision,
-    state_before: &Bytes,
 ) -> Result<Vec<KeyRange>, MachineError> {
     let mut writer = SliceWriter {
         db,
         revision,
-        state_before,
+        state_before: &writes.state_before,
         changes: &writes.changes,
         deleted: DeletedRanges::default(),
     };

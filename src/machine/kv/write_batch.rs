@@ -93,13 +93,13 @@ impl KeyWriter {
 
     /// Writes the changes as versions at `revision`, their leases, and their order into the revision index. Then lets readers
     /// see them: all or none. Many changes are written in slices, which stay invisible because every read names a revision.
-    /// Sliced deletions need the encoded state from before the entry. After an error a part of them may be written.
+    /// After an error a part of them may be written.
     pub async fn write(
         &mut self,
         db: &Db,
         state: &mut State,
         publisher: &ViewPublisher,
-        (writes, state_before): (PlannedWrites, Bytes),
+        writes: PlannedWrites,
         revision: Revision,
     ) -> Result<(), MachineError> {
         if writes.count() == 0 {
@@ -119,8 +119,7 @@ impl KeyWriter {
         }
         let mut spans = Vec::new();
         if !writes.sliced.is_empty() {
-            let sliced = sliced_deletions::write(db, &writes, revision, &state_before);
-            spans = Box::pin(sliced).await?;
+            spans = Box::pin(sliced_deletions::write(db, &writes, revision)).await?;
         }
         let changes = writes.changes;
         self.unyielded += changes.len();

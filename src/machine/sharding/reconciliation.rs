@@ -125,12 +125,13 @@ impl Machine {
         let before = self.state.revision;
         let known = self.state.leases.ids();
         let ended = Vec::from_iter(known.filter(|id| !common.leases.contains(*id)));
-        let writes = self.plan_lease_ends(&ended).await?;
+        let mut writes = self.plan_lease_ends(&ended).await?;
+        writes.state_before = state_before;
         // The keys that have deadlines here keep them.
         common.leases.has_deadlines |= self.state.leases.has_deadlines;
         // The merged events of a node lack the earlier revisions then, so its watches read the history, and find it compacted.
         self.publisher.recent().reset(before);
-        self.write_after(state_before, writes, before + 1).await?;
+        self.write(writes, before + 1).await?;
         self.state.revision = before + 1;
         self.state.leases = common.leases;
         self.lessor.replace(&self.state.leases);
