@@ -188,16 +188,12 @@ impl Gateway {
         if let Some(request) = AdmittedRequest::current() {
             request.account().count_result(read_bytes);
         }
-        match result {
-            Ok(found) => {
-                self.has_replied(found.revision);
-                if found.has_deadlines {
-                    (self.await_time_of(found.kvs.iter().flatten(), context)).await?;
-                }
-                Ok(found)
-            }
-            Err(error) => Err(self.read_error(error, &context.caller).await),
+        let found = self.read_result(result, context).await?;
+        self.has_replied(found.revision);
+        if found.has_deadlines {
+            (self.await_time_of(found.kvs.iter().flatten(), context)).await?;
         }
+        Ok(found)
     }
 
     /// Returns the transactions that delete those of these keys whose deadlines have passed, by this node's estimate.

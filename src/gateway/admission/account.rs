@@ -205,10 +205,15 @@ impl ClientAccount {
 
     /// Waits for its turn if it needs one, and counts work of a known size.
     pub async fn begin_work(&self, bytes: usize) {
-        if !self.may_work() {
-            Box::pin(self.turn(bytes)).await;
-        }
+        self.await_turn(bytes).await;
         self.count_work(bytes);
+    }
+
+    /// Waits for its turn if it needs one.
+    pub(super) async fn await_turn(&self, expected_bytes: usize) {
+        if !self.may_work() {
+            Box::pin(self.turn(expected_bytes)).await;
+        }
     }
 
     /// Charges output that its client has not read yet.

@@ -191,9 +191,7 @@ impl Gateway {
         };
         let account = request.account();
         let expected_bytes = account.result_bytes();
-        if !account.may_work() {
-            Box::pin(account.turn(expected_bytes)).await;
-        }
+        account.await_turn(expected_bytes).await;
         // Its result is counted only at its end, and further reads would begin meanwhile.
         self.admission.0.turns.count(expected_bytes);
         account.check_share(MemoryKind::Output, 0, || WorkClass::Usual)
