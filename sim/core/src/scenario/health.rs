@@ -55,13 +55,17 @@ impl fmt::Display for Ailments {
 impl World {
     /// Checks that each node that runs soon reports these ailments and no others, and that their merged report names each dead one once.
     pub(super) async fn check_health(self: &Arc<Self>, expected: &Ailments) -> OracleResult {
-        let mut nodes = self.node_ids();
-        nodes.extend(&expected.dead);
+        let mut slots = self.slots();
+        slots.retain(|slot| !expected.dead.contains(&self.node_in_slot(*slot)));
         let deadline = self.deadline();
         let mut reports = Vec::new();
-        for node in nodes.iter().filter(|id| !expected.dead.contains(id)) {
+        for slot in slots {
             let report = loop {
-                let what = match self.health_of(*node).await {
+                // A node that finds its drive damaged only now is replaced, and its successor owes the report.
+                let node = self.node_in_slot(slot);
+                let mut nodes = self.node_ids();
+                nodes.extend(&expected.dead);
+                let what = match self.health_of(node).await {
                     Some(report) => match Ailments::reported(&report, &nodes) {
                         found if found == *expected => break report,
                         found => format!("{node} reports `{found}` instead of `{expected}`"),
