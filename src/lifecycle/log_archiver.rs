@@ -113,13 +113,11 @@ impl LogArchiver {
     }
 
     async fn step(&self, open: &mut Option<OpenLog>) -> Result<(), BackupError> {
+        // The only member that a backup names may be removed while this step waits.
+        let mut ids = self.member_ids();
         let catalog = BackupCatalog::read_cached(&self.store, &self.manifests).await?;
         let end = self.step_end().await;
-        let ids: BTreeSet<u64> = self.gateway.members().data_dir_ids().collect();
-        // At first the survivor of a forced cluster knows the ids of the lost one, whose log it does not continue.
-        if !ids.contains(&self.data_dir_id) {
-            return Ok(());
-        }
+        ids.extend(self.member_ids());
         let mut series = catalog.series(&ids);
         series.retain(|backup| backup.at().index <= end.index);
         let Some((latest, earlier)) = series.split_last() else {
@@ -150,6 +148,16 @@ impl LogArchiver {
             }
         }
         Ok(())
+    }
+
+    /// Returns the ids of the members' data directories; none unless this node's is among them. At first the survivor of a forced
+    /// cluster knows the ids of the lost one, whose log it does not continue.
+    fn member_ids(&self) -> BTreeSet<u64> {
+        let mut ids: BTreeSet<u64> = self.gateway.members().data_dir_ids().collect();
+        if !ids.contains(&self.data_dir_id) {
+            ids.clear();
+        }
+        ids
     }
 
     /// Continues the log of a backup up to the next backup, so that no moment between them is missing.
