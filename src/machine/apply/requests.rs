@@ -133,8 +133,11 @@ impl Machine {
         mut writes: PlannedWrites,
         revision: Revision,
     ) -> Result<(), MachineError> {
-        if !writes.sliced.is_empty() && writes.state_before.is_empty() {
-            writes.state_before = self.encode_state_before();
+        if !writes.sliced.is_empty() {
+            self.storage.record_slow_entry();
+            if writes.state_before.is_empty() {
+                writes.state_before = self.encode_state_before();
+            }
         }
         let db = self.storage.db();
         self.writer

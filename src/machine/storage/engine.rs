@@ -30,6 +30,8 @@ pub(crate) struct MachineStorage {
     frozen: LogPosition,
     /// The compacted revision in that flush.
     frozen_compacted: Revision,
+    /// True if an entry since that flush would take long to apply again.
+    has_slow_entry: bool,
     /// The number of calls of [`Self::reclaim_space`] since a compaction of the history that is not on disk.
     awaits_flush: u32,
     /// The revision up to which the engine may remove versions.
@@ -60,6 +62,7 @@ impl MachineStorage {
             durable: db.durable_metadata(),
             frozen: state.applied,
             frozen_compacted: state.compacted,
+            has_slow_entry: false,
             awaits_flush: 0,
             collected: state.compacted,
             holds: HistoryHolds::default(),
@@ -129,6 +132,12 @@ impl MachineStorage {
     pub fn record_frozen(&mut self, state: &State) {
         self.frozen = state.applied;
         self.frozen_compacted = state.compacted;
+        self.has_slow_entry = false;
+    }
+
+    /// Has the present entry flushed as soon as it is applied, so that a start need not apply it again.
+    pub fn record_slow_entry(&mut self) {
+        self.has_slow_entry = true;
     }
 
     /// Continues with the state of a snapshot that the engine holds durably.
@@ -145,7 +154,7 @@ impl MachineStorage {
     pub async fn settle(&mut self, state: &State) -> Result<(), MachineError> {
         self.db.delay_writes().await;
         self.collect_garbage(state);
-        if self.db.wants_freeze() {
+        if self.db.wants_freeze() || self.has_slow_entry {
             Box::pin(self.freeze(state)).await?;
         }
         Ok(())

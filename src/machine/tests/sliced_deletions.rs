@@ -146,6 +146,20 @@ fn a_crash_at_any_step_of_a_sliced_deletion_shows_none_of_it() {
     });
 }
 
+#[test]
+fn a_start_does_not_repeat_a_sliced_deletion() {
+    block_on(async {
+        let disk = MemDisk::new();
+        let mut machine = filled(&disk, 1_000).await;
+        let deletion = Request::Txn(always(vec![Op::delete(keys(0..100))]));
+        apply(&mut machine, deletion).await.expect("not refused");
+        machine.settle().await.expect("begun");
+        machine.db().flush().await.expect("flushed");
+        let restarted = open_with(&disk.restart(), 1_000).await;
+        assert_eq!(restarted.applied(), machine.applied());
+    });
+}
+
 /// Polls a future so many times, and lets other tasks run in between.
 async fn attempt<T>(future: impl Future<Output = T>, steps: usize) -> Poll<T> {
     let mut future = pin!(future);
