@@ -43,6 +43,7 @@
 
 mod contradiction;
 mod demand;
+mod explanation;
 mod fingerprint;
 mod keys;
 mod limits;
@@ -72,10 +73,10 @@ pub use limits::{CheckLimits, Limit, SEARCH_STEPS_MAX};
 pub use verdict::{Contradiction, Report, Undecided, Verdict};
 
 pub(crate) use contradiction::reduce;
+pub(crate) use explanation::state_after;
 pub(crate) use fingerprint::Fingerprints;
 pub(crate) use limits::Effort;
 pub(crate) use timeline::Timeline;
-pub(crate) use verdict::state_after;
 
 use self::{
     keys::{KeyVerdict, Keys, Method},

@@ -175,7 +175,9 @@ fn a_stale_read_is_explained_by_the_smallest_contradiction() {
     assert!(ids.len() <= 3, "{ids:?}");
     let text = story.report().to_string();
     assert!(
-        text.contains("NOT linearizable: 1 of 1 key; key \"k\""),
+        text.starts_with(
+            "NOT linearizable: A stale value was read: k = old\n1 of 1 key; key \"k\""
+        ),
         "{text}"
     );
     assert!(

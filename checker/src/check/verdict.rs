@@ -1,12 +1,15 @@
-//! The verdict on a history, and its explanation.
+//! The verdict on a history.
 
 use std::fmt;
 
 use bytes::Bytes;
 use sisyphus_input::count_of;
 
-use super::limits::Limit;
-use crate::history::{Call, Completion, Operation, Outcome, Shown};
+use super::{
+    explanation::{headline, latest, milliseconds, reason},
+    limits::Limit,
+};
+use crate::history::{Escaped, Operation, Shown};
 
 /// The number of operations and keys that are shown. The value contains all.
 const SHOWN_MAX: usize = 12;
@@ -84,109 +87,10 @@ impl Contradiction {
     pub fn last(&self) -> &Operation {
         latest(&self.operations).1
     }
-}
 
-/// Returns the operation that completes last, with its number from 1.
-fn latest(operations: &[Operation]) -> (usize, &Operation) {
-    let latest = (1..)
-        .zip(operations)
-        .max_by_key(|(_, operation)| operation.completed());
-    latest.expect("a contradiction has operations")
-}
-
-/// Describes the contradiction: the value that the last operation found, and its replacement.
-fn reason(operations: &[Operation]) -> String {
-    let (number, last) = latest(operations);
-    let Some(found) = found(last) else {
-        return "No order of these operations explains all answers.".to_owned();
-    };
-    let others = || (1..).zip(operations).filter(|(other, _)| *other != number);
-    let is_found = |operation: &Operation| value_after(operation).as_ref() == Some(&found);
-    let shown = shown(&found);
-    if found.is_some() && operations.len() == 1 {
-        return format!("No operation had written {shown} when {number} ended.");
-    }
-    let before = others().filter(|(_, other)| {
-        let is_over = other
-            .completed()
-            .is_some_and(|completed| completed < last.invoked);
-        is_over && !is_found(other) && value_after(other).is_some()
-    });
-    let Some((replacing, other)) = before.min_by_key(|(_, other)| other.completed()) else {
-        return "No order of these operations explains all answers.".to_owned();
-    };
-    let gap_us = last
-        .invoked_us
-        .saturating_sub(other.completed_us().unwrap_or_default());
-    let since = match gap_us {
-        0 => format!("before {number} began"),
-        gap_us => format!("{} ms before {number} began", milliseconds(gap_us)),
-    };
-    let value = value_after(other)
-        .map(|value| self::shown(&value))
-        .unwrap_or_default();
-    match other.call {
-        Call::Get { .. } => {
-            format!("{replacing} had already returned {value}, {since} and returned {shown}.")
-        }
-        _ => format!("{replacing} had replaced {shown} by {value}, {since}."),
-    }
-}
-
-/// Returns the value after an operation as text, if the operation shows it.
-pub(crate) fn state_after(operation: &Operation) -> Option<String> {
-    value_after(operation).map(|value| shown(&value))
-}
-
-fn shown(value: &Option<Bytes>) -> String {
-    match value {
-        Some(value) => Shown(value).to_string(),
-        None => "(absent)".to_owned(),
-    }
-}
-
-/// Formats microseconds as milliseconds.
-fn milliseconds(us: u64) -> String {
-    format!("{}.{:03}", us / 1_000, us % 1_000)
-}
-
-/// Returns the value that the key held before an operation, or `None` if the answer does not tell.
-fn found(operation: &Operation) -> Option<Option<Bytes>> {
-    let Completion::Ok { outcome, .. } = &operation.end else {
-        return None;
-    };
-    match (&operation.call, outcome) {
-        (_, Outcome::Get { seen, .. }) => Some(seen.as_ref().map(|seen| seen.value.clone())),
-        (_, Outcome::Delete { deleted: false, .. }) => Some(None),
-        (
-            Call::CompareAndSet { expected, .. },
-            Outcome::CompareAndSet {
-                succeeded: true, ..
-            },
-        ) => Some(expected.clone()),
-        _ => None,
-    }
-}
-
-/// Returns the value that the key holds after an operation, or `None` if the answer does not tell.
-fn value_after(operation: &Operation) -> Option<Option<Bytes>> {
-    if let Completion::Ok { outcome, .. } = &operation.end {
-        match outcome {
-            Outcome::Get { .. } | Outcome::Delete { deleted: false, .. } => {
-                return found(operation);
-            }
-            Outcome::CompareAndSet {
-                succeeded: false, ..
-            } => return None,
-            _ => {}
-        }
-    }
-    match &operation.call {
-        Call::Put { value, .. } | Call::CompareAndSet { new: value, .. } => {
-            Some(Some(value.clone()))
-        }
-        Call::Delete { .. } => Some(None),
-        Call::Get { .. } => None,
+    /// Returns what has happened to the key, in a few words.
+    pub(crate) fn headline(&self) -> String {
+        headline(&self.key, &self.operations)
     }
 }
 
@@ -203,7 +107,8 @@ impl fmt::Display for Report {
             }
             Verdict::Violation(violation) => {
                 let violated = self.violated.len();
-                write!(f, "NOT linearizable: {violated} of {keys}; {violation}")?;
+                writeln!(f, "NOT linearizable: {}", violation.headline())?;
+                write!(f, "{violated} of {keys}; {violation}")?;
                 if violated > 1 {
                     write!(f, "\nviolated keys: {}", names(&self.violated))?;
                 }
@@ -222,7 +127,7 @@ fn names(keys: &[Bytes]) -> String {
     let names = keys
         .iter()
         .take(SHOWN_MAX)
-        .map(|key| format!("\"{}\"", key.escape_ascii()));
+        .map(|key| Shown(key).to_string());
     let names = names.collect::<Vec<_>>().join(" ");
     match keys.len().saturating_sub(SHOWN_MAX) {
         0 => names,
@@ -232,7 +137,7 @@ fn names(keys: &[Bytes]) -> String {
 
 impl fmt::Display for Contradiction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let key = self.key.escape_ascii();
+        let key = Escaped(&self.key);
         if !self.key.is_empty() {
             write!(f, "key \"{key}\": ")?;
         }
@@ -268,7 +173,7 @@ impl fmt::Display for Undecided {
             values,
             ..
         } = self;
-        let key = self.key.escape_ascii();
+        let key = Escaped(&self.key);
         write!(
             f,
             "the search over the operations on key \"{key}\" ran out of {limit}. "

@@ -44,6 +44,7 @@ fn violation(violation: &Contradiction) -> Value {
         "key": text(&violation.key),
         "op": violation.last().id,
         "operation": violation.last().to_string(),
+        "headline": violation.headline(),
         "reason": violation.reason,
         "contradiction": operations.map(operation).collect::<Vec<_>>(),
     })

@@ -7,7 +7,7 @@
 //! | 0 | linearizable |
 //! | 1 | not linearizable |
 //! | 2 | the arguments or the history cannot be understood, or no operation succeeded |
-//! | 3 | undecided within the time and memory, or no anomaly found by a method that can only refute |
+//! | 3 | undecided within the time and memory or because of unrecorded writes, or no anomaly found by a method that can only refute |
 
 mod arguments;
 mod bounded;
@@ -73,6 +73,10 @@ const UNDECIDED: u8 = 3;
 
 /// The note on a file that ends within an event.
 const TRUNCATED: &str = "The last event is incomplete and was left out.";
+
+/// The error for a file that has only answers.
+const NO_INVOCATIONS: &str = "has answers, but no invocations, so it does not show which operations overlapped; write an event of the \
+                              type `invoke` before each request";
 
 /// The most time and placements for a hint, and for the linearization points of the page.
 const EXTRA_TIME: Duration = Duration::from_secs(2);
@@ -183,6 +187,9 @@ fn judge(
     const REGISTERS: SystemKind = SystemKind::Standard(StandardModel::Registers);
     let input = files::open(&args.file).map_err(|error| error.to_string())?;
     let file = HistoryFile::open(input, options).map_err(|error| error.to_string())?;
+    if file.lacks_invocations() {
+        return Err(NO_INVOCATIONS.to_owned());
+    }
     let functions = file.functions();
     let mut chosen = args
         .model
@@ -204,10 +211,9 @@ fn judge(
             .map_err(|error| error.to_string())?;
         let unjudged = reading::unjudged(&facts);
         let completions = history.operations.iter().map(|it| it.completed());
-        require_success(completions).map_err(|problem| match &unjudged {
-            Some(note) => format!("nothing is left to judge. {note}"),
-            None => problem,
-        })?;
+        if unjudged.is_none() {
+            require_success(completions)?;
+        }
         if args.model.is_none() && facts.is_jepsen && facts.initial.is_none() {
             refuse_bare_collections(&history)?;
         }

@@ -10,7 +10,7 @@ pub(super) fn heading(code: u8) -> (&'static str, &'static str) {
             "An order of the operations explains all answers",
         ),
         VIOLATED => ("not linearizable", "Answers contradict each other"),
-        _ => ("undecided", "The search reached its limit"),
+        _ => ("undecided", "Neither an order nor a violation was proved"),
     }
 }
 

@@ -8,12 +8,13 @@ use crate::{input::FileFacts, models::SystemKind};
 /// The greatest number of clients' names that the text lists.
 const NAMES_MAX: usize = 12;
 
-/// Returns the note on what the marks of unrecorded writes have taken from a history; `None` if nothing.
+/// Returns the note on the marks of unrecorded writes; `None` if there are none.
 pub(super) fn unjudged(facts: &FileFacts) -> Option<String> {
+    let marks = count_of(facts.unrecorded.len(), "unrecorded write");
     let keys = count_of(facts.unjudged.keys, "key");
     let operations = count_of(facts.unjudged.operations, "later operation");
-    (facts.unjudged.operations > 0).then(|| {
-        format!("The recorder has marked writes to {keys} as unrecorded. The verdict leaves out {operations} there.")
+    (!facts.unrecorded.is_empty()).then(|| {
+        format!("The recorder has marked {marks}. The verdict leaves out {operations} on {keys}.")
     })
 }
 

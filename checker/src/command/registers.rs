@@ -1,6 +1,7 @@
 //! The answer about a key-value store.
 
 use indicatif::{ProgressBar, ProgressStyle};
+use sisyphus_input::count_of;
 
 use super::{
     Answer, CheckResources, Judged, LINEARIZABLE, TRUNCATED, UNDECIDED, VIOLATED, json,
@@ -9,7 +10,7 @@ use super::{
 use crate::{
     check::{Report, Verdict, check_in_parallel, orders, state_after},
     guarantees::guarantees,
-    history::{Call, Completion, History, InitialState, LinearizationPoint, Operation},
+    history::{Call, Completion, Escaped, History, InitialState, LinearizationPoint, Operation},
     page::{Explanation, Picture, ShownOperation},
 };
 
@@ -17,11 +18,14 @@ use crate::{
 const ASSUMED_ABSENT: &str = "This holds if no key existed before the recording. If keys may have existed, use --initial unknown: \
                               then the history is linearizable.";
 
+/// The reason why a history with marks is undecided.
+const UNRECORDED: &str = "some writes were not recorded";
+
 /// A history of registers with its verdict.
 pub(super) struct JudgedRegisters {
     history: History,
     report: Report,
-    /// The note on the operations that were left out for unrecorded writes.
+    /// The note on unrecorded writes. With one the history cannot be proved linearizable.
     unjudged: Option<String>,
     resources: CheckResources,
 }
@@ -84,6 +88,13 @@ impl Judged for JudgedRegisters {
             text: self.report.to_string(),
             json: json::report(&self.history, &self.report),
         };
+        if self.unjudged.is_some() && answer.code == LINEARIZABLE {
+            let judged = count_of(self.report.operations, "operation");
+            answer.code = UNDECIDED;
+            answer.text = format!("undecided: {UNRECORDED}; no violation in {judged}");
+            answer.json["verdict"] = "undecided".into();
+            answer.json["reason"] = UNRECORDED.into();
+        }
         if self.history.truncated {
             answer.note(TRUNCATED);
         }
@@ -96,14 +107,16 @@ impl Judged for JudgedRegisters {
     fn page(&self, answer: &Answer) -> String {
         let (history, (verdict, title)) = (&self.history, heading(answer.code));
         let (mut explanation, mut ids) = (Explanation::default(), Vec::new());
+        let mut title = title.to_owned();
         if let Verdict::Violation(found) = &self.report.verdict {
+            title = found.headline();
             explanation.sentence.clone_from(&found.reason);
             ids.extend(found.operations.iter().map(|operation| operation.id));
         }
         let times = times(history.times());
         let picture = Picture {
             verdict,
-            title,
+            title: &title,
             message: &answer.text,
             contradiction: history.places(&ids),
             faults: &history.faults,
@@ -136,7 +149,7 @@ fn shown(at: usize, operation: Operation, (from_us, to_us): (u64, Option<u64>)) 
     ShownOperation {
         id: at as u64,
         process: operation.process,
-        key: operation.call.key().escape_ascii().to_string(),
+        key: Escaped(operation.call.key()).to_string(),
         call: operation.call.to_string(),
         answer: match &operation.end {
             Completion::Ok { outcome, .. } => outcome.to_string(),

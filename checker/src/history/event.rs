@@ -214,15 +214,38 @@ impl<T> Outcome<T> {
 /// The first bytes of a value that is a list or a map. They are not UTF-8, so no string equals such a value.
 pub(crate) const COMPOSED: &[u8] = b"\xffcomposed\xff";
 
-/// Formats bytes for people: printable ASCII as it is, the rest escaped.
+/// Formats bytes for people: printable text as it is, the rest escaped.
+pub(crate) struct Escaped<'a>(pub &'a [u8]);
+
+impl fmt::Display for Escaped<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(composed) = self.0.strip_prefix(COMPOSED) {
+            return write!(f, "{}", String::from_utf8_lossy(composed));
+        }
+        for chunk in self.0.utf8_chunks() {
+            for character in chunk.valid().chars() {
+                match u8::try_from(character) {
+                    Ok(byte) if byte.is_ascii() => write!(f, "{}", byte.escape_ascii())?,
+                    _ => write!(f, "{}", character.escape_debug())?,
+                }
+            }
+            write!(f, "{}", chunk.invalid().escape_ascii())?;
+        }
+        Ok(())
+    }
+}
+
+/// Does the same, and puts a string in quotes.
 pub(crate) struct Shown<'a>(pub &'a [u8]);
 
 impl fmt::Display for Shown<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.0.strip_prefix(COMPOSED) {
-            Some(composed) => write!(f, "{}", String::from_utf8_lossy(composed)),
-            None => write!(f, "\"{}\"", self.0.escape_ascii()),
-        }
+        let quote = if self.0.starts_with(COMPOSED) {
+            ""
+        } else {
+            "\""
+        };
+        write!(f, "{quote}{}{quote}", Escaped(self.0))
     }
 }
 

@@ -60,7 +60,7 @@ pub use recorder::Recorder;
 pub use table::{FaultMark, History, InitialState};
 
 pub(crate) use clock::{EventClock, EventHead};
-pub(crate) use event::{COMPOSED, Shown};
+pub(crate) use event::{COMPOSED, Escaped, Shown};
 pub(crate) use line::Text;
 #[cfg(test)]
 pub(crate) use line::encode;

@@ -242,6 +242,11 @@ impl<'a> HistoryFile<'a> {
         self.survey.functions.clone()
     }
 
+    /// Returns true if the first events have answers, but no invocation.
+    pub(crate) fn lacks_invocations(&self) -> bool {
+        self.survey.lacks_invocations()
+    }
+
     /// Reads the history of a key-value store.
     pub fn registers(self, options: &ReadOptions) -> Result<History, ReadError> {
         Ok(self.registers_with_facts(options)?.0)

@@ -21,6 +21,8 @@ pub(super) struct FirstEvents {
     pub is_jepsen: bool,
     /// The kinds of evidence that the invocations give.
     evidence: Vec<PairEvidence>,
+    /// An event is the answer to an operation.
+    has_answers: bool,
 }
 
 impl FirstEvents {
@@ -30,6 +32,7 @@ impl FirstEvents {
         // An error is reported when the events are read.
         let _ = read_events(&block.text, layout, |fields| {
             let is_client = matches!(roles::classify(fields)?, EventRole::Client(..));
+            found.has_answers |= is_client && fields.phase == Some(EventPhase::Ok);
             if is_client && fields.phase == Some(EventPhase::Invoke) {
                 let evidence = roles::pair_evidence(fields);
                 if !found.evidence.contains(&evidence) {
@@ -47,6 +50,11 @@ impl FirstEvents {
             }
         });
         found
+    }
+
+    /// Returns true if there are answers, but no invocation.
+    pub fn lacks_invocations(&self) -> bool {
+        self.has_answers && self.evidence.is_empty()
     }
 
     /// Returns whether the values are the pairs `[key value]` of `jepsen.independent`.

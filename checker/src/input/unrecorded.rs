@@ -7,7 +7,7 @@
 //! ```
 //!
 //! They concern one key, a range as in etcd, or all keys. From its first mark on, nothing can be said about a key. So its history is
-//! judged as it was before that line, and a correct system is never blamed.
+//! judged as it was before that line, and a correct system is never blamed. Without a violation the verdict is "undecided".
 
 use std::{
     collections::{BTreeMap, BTreeSet},

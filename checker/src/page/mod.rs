@@ -36,7 +36,10 @@ const SCRIPT: [&str; 8] = [
 pub fn render(title: &str, data: &impl Serialize) -> String {
     let data = serde_json::to_string(data).expect("the page shows plain data");
     fill_template(&[
-        ("{{title}}", title),
+        (
+            "{{title}}",
+            &title.replace('&', "&amp;").replace('<', "&lt;"),
+        ),
         ("{{style}}", STYLE),
         ("{{data}}", &escape(&data)),
         ("{{script}}", &SCRIPT.concat()),

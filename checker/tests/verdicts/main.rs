@@ -5,6 +5,7 @@ mod brute_force;
 mod etcd;
 mod etcd_random;
 mod forms;
+mod headlines;
 mod meanings;
 mod pages;
 mod random;

@@ -1,6 +1,6 @@
 //! Marks of unrecorded writes, and fields that are not read.
 
-use crate::{assert_code, assert_refused, judge};
+use crate::{assert_code, judge};
 
 fn operation(call: &str, key: &str, value: &str) -> String {
     let event = |kind| {
@@ -16,10 +16,10 @@ fn a_key_is_judged_until_its_first_mark() {
     let put = operation("put", "k", "1");
     let stale = operation("get", "k", "2");
     for (keys, code) in [
-        (r#","key":"k""#, 0),
-        (r#","key":"j","range_end":"l""#, 0),
-        (r#","key":"j","range_end":"\u0000""#, 0),
-        ("", 0),
+        (r#","key":"k""#, 3),
+        (r#","key":"j","range_end":"l""#, 3),
+        (r#","key":"j","range_end":"\u0000""#, 3),
+        ("", 3),
         (r#","key":"j""#, 1),
         (r#","key":"j","range_end":"k""#, 1),
         (r#","key":"z","range_end":"a""#, 1),
@@ -30,8 +30,16 @@ fn a_key_is_judged_until_its_first_mark() {
     }
     let mark = "{\"kind\":\"unrecorded\"}\n";
     let answer = judge(&format!("{put}{mark}{stale}"), "").unwrap();
-    assert!(answer.text.contains("leaves out 1 later operation there"));
-    assert_refused("nothing is left to judge", &format!("{mark}{put}"), "");
+    assert!(
+        answer
+            .text
+            .contains("leaves out 1 later operation on 1 key")
+    );
+    assert_eq!(answer.json["verdict"], "undecided");
+    assert_code(3, &format!("{put}{mark}"), "");
+    let page = tempfile::NamedTempFile::new().unwrap();
+    let flags = format!("--html {}", page.path().display());
+    assert_code(3, &format!("{mark}{put}"), &flags);
 }
 
 #[test]
@@ -40,7 +48,7 @@ fn a_write_in_progress_at_a_mark_explains_earlier_reads() {
     let (invoked, answered) = put.split_once('\n').unwrap();
     let get = operation("get", "k", "1");
     let history = format!("{invoked}\n{get}{{\"kind\":\"unrecorded\"}}\n{answered}");
-    assert_code(0, &history, "");
+    assert_code(3, &history, "");
 }
 
 #[test]
