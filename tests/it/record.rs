@@ -2,7 +2,7 @@
 
 use std::{
     fs,
-    io::{BufRead, BufReader},
+    io::{BufRead, BufReader, Write},
     path::PathBuf,
     process::{Child, Command, Stdio},
 };
@@ -57,12 +57,25 @@ impl Proxy {
             .code()
     }
 
-    /// Stops it. Returns the history, and the verdict, which must be positive.
-    fn judge(mut self) -> (String, String) {
+    /// Runs a transaction through it, which is given as for `sicli txn`.
+    fn transact(&self, text: &str) {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_sicli"));
+        command.args(["--endpoints", &self.address, "txn"]);
+        let command = command.stdin(Stdio::piped()).stdout(Stdio::null());
+        let mut sicli = command.spawn().unwrap();
+        let input = sicli.stdin.as_mut().unwrap();
+        input.write_all(text.as_bytes()).unwrap();
+        assert!(matches!(sicli.wait().unwrap().code(), Some(0 | 1)));
+    }
+
+    /// Stops it. Returns the history, and the verdict, which must have this exit code.
+    fn judge(mut self, code: i32) -> (String, String) {
         signal(self.process.id(), "-INT");
         assert!(self.process.wait().unwrap().success());
         let mut check = Command::new(env!("CARGO_BIN_EXE_sicli"));
-        let verdict = run(check.arg("check").arg(&self.file));
+        let output = check.arg("check").arg(&self.file).output().unwrap();
+        let verdict = String::from_utf8(output.stdout).unwrap();
+        assert_eq!(output.status.code(), Some(code), "{verdict}");
         (fs::read_to_string(&self.file).unwrap(), verdict)
     }
 }
@@ -103,11 +116,11 @@ async fn a_proxy_records_the_operations_of_its_clients_and_marks_other_writes() 
     ] {
         assert_eq!(proxy.sicli(words), Some(code), "{words}");
     }
-    let (history, verdict) = proxy.judge();
+    let (history, verdict) = proxy.judge(3);
     assert_eq!(history.matches("\"kind\":\"ok\"").count(), 6, "{history}");
     assert_eq!(history.matches("unrecorded").count(), 2, "{history}");
     assert!(
-        verdict.contains("writes to 1 key as unrecorded"),
+        verdict.contains("2 unrecorded writes. The verdict leaves out 1 later operation on 1 key"),
         "{verdict}"
     );
 }
@@ -120,7 +133,7 @@ async fn a_proxy_speaks_tls_on_both_sides() {
     let proxy = Proxy::start(&cluster, &format!("{own} {to}"));
     assert_eq!(proxy.sicli("--cacert ca.pem put k v"), Some(0));
     assert_eq!(proxy.sicli("--timeout 1s get k"), Some(3));
-    let (_, verdict) = proxy.judge();
+    let (_, verdict) = proxy.judge(0);
     assert!(verdict.starts_with("linearizable: 1 operation on 1 key\n"));
 }
 
@@ -142,14 +155,76 @@ async fn a_proxy_follows_the_databases_transactions_and_versions_of_redis() {
     assert_eq!(redis.call("GET|absent"), "_");
     redis.send_bytes(b"SET inline 1\r\n");
     assert_eq!(redis.reply(), "+OK");
-    let (history, verdict) = proxy.judge();
+    let (history, verdict) = proxy.judge(3);
     assert!(history.contains("\"key\":\"[1] m\""), "{history}");
     assert!(
-        verdict.starts_with("linearizable: 10 operations on 6 keys"),
+        verdict
+            .starts_with("undecided: some writes were not recorded; no violation in 10 operations"),
         "{verdict}"
     );
     assert!(
         verdict.contains("leaves out 2 later operations"),
         "{verdict}"
     );
+}
+
+/// A deletion that bypasses the proxy stands for a server that loses a write.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_write_with_a_lifetime_is_a_violation_and_an_expiry_is_none() {
+    let mut cluster = Cluster::reserve("record-expiry", 1).serving_redis();
+    cluster.restart(0);
+    cluster.leader().await;
+    let flags = format!("--protocol redis --to {}", cluster.redis_address(0));
+    for (lifetime, is_lost, code) in [
+        ("EX|3600", false, 0),
+        ("EX|3600", true, 1),
+        ("PX|1", true, 3),
+    ] {
+        let proxy = Proxy::start(&cluster, &flags);
+        let mut redis = Redis::connect(&proxy.address);
+        assert_eq!(redis.call(&format!("SET|user:1|Zoë|{lifetime}")), "+OK");
+        if is_lost {
+            Redis::connect(cluster.redis_address(0)).call("DEL|user:1");
+        }
+        redis.call("GET|user:1");
+        let (_, verdict) = proxy.judge(code);
+        let is_named = verdict.starts_with("NOT linearizable: A write was lost: user:1 = Zoë\n");
+        assert_eq!(is_named, code == 1, "{verdict}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn updates_that_compare_a_revision_are_recorded() {
+    let cluster = Cluster::start("record-updates", 1);
+    cluster.leader().await;
+    let revision = |key: &str| {
+        let read = run(cluster.sicli().args(["--output", "json", "get", key]));
+        serde_json::from_str::<serde_json::Value>(&read).unwrap()["mod_revision"]
+            .as_u64()
+            .unwrap()
+    };
+    for (key, is_lost) in [("kept", false), ("lost", true)] {
+        let proxy = Proxy::start(&cluster, &format!("--to {}", cluster.address(0)));
+        let update = |revision: u64, write: &str| {
+            proxy.transact(&format!(
+                "mod(\"{key}\") = \"{revision}\"\n\n{write}\n\nget {key}\n\n"
+            ));
+        };
+        assert_eq!(proxy.sicli(&format!("put {key} 1")), Some(0));
+        let first = revision(key);
+        update(first, &format!("put {key} 2"));
+        update(first, &format!("put {key} 3"));
+        let second = revision(key);
+        if is_lost {
+            run(cluster.sicli().args(["delete", key]));
+        }
+        update(second, &format!("del {key}"));
+        let (history, verdict) = proxy.judge(is_lost.into());
+        assert!(!history.contains("unrecorded"), "{history}");
+        let start = match is_lost {
+            true => "NOT linearizable: A write was lost: lost = ",
+            false => "linearizable: 4 operations on 1 key\n",
+        };
+        assert!(verdict.starts_with(start), "{verdict}");
+    }
 }

@@ -7,10 +7,11 @@ use crate::{
     framing::decode,
     kv::prefix_range,
     proto::etcdserverpb::{
-        Compare, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeRequest,
-        RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
+        Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, ResponseHeader,
+        TxnRequest, TxnResponse,
         compare::{CompareResult, CompareTarget, TargetUnion},
         request_op::Request,
+        response_op::Response,
     },
     proto::v3electionpb::CampaignRequest,
     proto::v3lockpb::LockRequest,
@@ -38,17 +39,33 @@ pub(super) fn all_keys() -> (Bytes, Bytes) {
     (Bytes::new(), unbounded)
 }
 
-/// Returns the ranges that a request may change; all keys if it cannot be read.
-pub(super) fn changed_keys(path: &str, frame: &Bytes) -> Vec<(Bytes, Bytes)> {
-    let request = match path {
+/// A call that a request makes.
+pub(super) struct RecordedCall {
+    pub call: Call,
+    /// The result of the transaction's comparison at which the call is made; `None` if it is the whole request.
+    pub branch: Option<bool>,
+}
+
+/// Decodes a request to one of those paths; `None` if it cannot be read.
+pub(super) fn request(path: &str, frame: &Bytes) -> Option<Request> {
+    match path {
+        RANGE => decode(frame).map(Request::RequestRange),
         PUT => decode(frame).map(Request::RequestPut),
         DELETE => decode(frame).map(Request::RequestDeleteRange),
         TXN => decode(frame).map(Request::RequestTxn),
         LOCK => decode(frame).map(|it: LockRequest| in_queue(&it.name)),
         CAMPAIGN => decode(frame).map(|it: CampaignRequest| in_queue(&it.name)),
-        _ => return Vec::new(),
-    };
-    request.map_or_else(|| vec![all_keys()], ranges_of)
+        _ => None,
+    }
+}
+
+/// Returns the ranges that a request may change; all keys if it cannot be read.
+pub(super) fn changed_keys(path: &str, request: Option<Request>) -> Vec<(Bytes, Bytes)> {
+    match request {
+        Some(request) => ranges_of(request),
+        None if path == RANGE => Vec::new(),
+        None => vec![all_keys()],
+    }
 }
 
 /// Returns a request that changes the keys of a lock or an election.
@@ -74,10 +91,9 @@ fn ranges_of(request: Request) -> Vec<(Bytes, Bytes)> {
     }
 }
 
-/// Returns whether the response to a call shows that its key has a lease, and so may vanish unseen.
-pub(super) fn shows_lease(call: &Call, frame: &Bytes) -> bool {
-    let is_leased = |response: RangeResponse| response.kvs.iter().any(|kv| kv.lease != 0);
-    matches!(call, Call::Get { .. }) && decode(frame).is_some_and(is_leased)
+/// Returns whether a response shows that its key has a lease, and so may vanish unseen.
+pub(super) fn shows_lease(response: &Response) -> bool {
+    matches!(response, Response::ResponseRange(range) if range.kvs.iter().any(|kv| kv.lease != 0))
 }
 
 /// Returns whether a request that ended with this status certainly had no effect.
@@ -85,55 +101,65 @@ pub(super) fn had_no_effect(status: &str) -> bool {
     NO_EFFECT.contains(&status)
 }
 
-/// Interprets a request; `None` if it concerns several keys, a lease, or an old revision.
-pub(super) fn call(path: &str, frame: &Bytes) -> Option<Call> {
-    match path {
-        RANGE => range(decode(frame)?),
-        PUT => put(decode(frame)?),
-        DELETE => delete(&decode(frame)?),
-        TXN => transaction(&decode(frame)?),
-        _ => None,
+/// Interprets a request as one call; `None` if it concerns several keys, a lease, or a revision.
+pub(super) fn call(request: &Request) -> Option<Call> {
+    match request {
+        Request::RequestRange(request) => range(request),
+        Request::RequestPut(request) => put(request),
+        Request::RequestDeleteRange(request) => delete(request),
+        Request::RequestTxn(request) => transaction(request),
     }
 }
 
-/// Interprets the response to a call; `None` if it is invalid.
-pub(super) fn outcome(call: &Call, frame: &Bytes) -> Option<Outcome> {
-    Some(match call {
-        Call::Get { .. } => {
-            let response: RangeResponse = decode(frame)?;
-            Outcome::Get {
-                revision: revision(response.header),
-                seen: response.kvs.into_iter().next().map(|kv| Seen {
-                    value: kv.value,
-                    mod_revision: u64::try_from(kv.mod_revision).ok(),
-                }),
+impl RecordedCall {
+    /// Returns its part of a response: `Some(None)` if the transaction took the other branch, `None` if the response is invalid.
+    pub fn response(&self, frame: &Bytes) -> Option<Option<Response>> {
+        let response = match (&self.call, self.branch) {
+            (Call::Get { .. }, None) => Response::ResponseRange(decode(frame)?),
+            (Call::Put { .. }, None) => Response::ResponsePut(decode(frame)?),
+            (Call::Delete { .. }, None) => Response::ResponseDeleteRange(decode(frame)?),
+            (call, branch) => {
+                let txn: TxnResponse = decode(frame)?;
+                match call {
+                    _ if branch == Some(!txn.succeeded) => return Some(None),
+                    Call::CompareAndSet { .. } => Response::ResponseTxn(txn),
+                    _ => txn.responses.into_iter().next()?.response?,
+                }
             }
-        }
-        Call::Put { .. } => Outcome::Put {
-            revision: revision(decode::<PutResponse>(frame)?.header),
+        };
+        Some(Some(response))
+    }
+}
+
+/// Interprets the response to a call.
+pub(super) fn outcome(response: Response) -> Outcome {
+    match response {
+        Response::ResponseRange(response) => Outcome::Get {
+            revision: revision(response.header),
+            seen: response.kvs.into_iter().next().map(|kv| Seen {
+                value: kv.value,
+                mod_revision: u64::try_from(kv.mod_revision).ok(),
+            }),
         },
-        Call::Delete { .. } => {
-            let response: DeleteRangeResponse = decode(frame)?;
-            Outcome::Delete {
-                deleted: response.deleted > 0,
-                revision: revision(response.header),
-            }
-        }
-        Call::CompareAndSet { .. } => {
-            let response: TxnResponse = decode(frame)?;
-            Outcome::CompareAndSet {
-                succeeded: response.succeeded,
-                revision: revision(response.header),
-            }
-        }
-    })
+        Response::ResponsePut(response) => Outcome::Put {
+            revision: revision(response.header),
+        },
+        Response::ResponseDeleteRange(response) => Outcome::Delete {
+            deleted: response.deleted > 0,
+            revision: revision(response.header),
+        },
+        Response::ResponseTxn(response) => Outcome::CompareAndSet {
+            succeeded: response.succeeded,
+            revision: revision(response.header),
+        },
+    }
 }
 
 fn revision(header: Option<ResponseHeader>) -> Option<Revision> {
     header.and_then(|header| u64::try_from(header.revision).ok())
 }
 
-fn range(request: RangeRequest) -> Option<Call> {
+fn range(request: &RangeRequest) -> Option<Call> {
     let is_plain = request.range_end.is_empty()
         && request.revision == 0
         && !request.serializable
@@ -141,11 +167,13 @@ fn range(request: RangeRequest) -> Option<Call> {
         && !request.count_only
         && request.min_mod_revision | request.max_mod_revision == 0
         && request.min_create_revision | request.max_create_revision == 0;
-    is_plain.then_some(Call::Get { key: request.key })
+    is_plain.then(|| Call::Get {
+        key: request.key.clone(),
+    })
 }
 
-fn put(request: PutRequest) -> Option<Call> {
-    let (key, value) = (request.key, request.value);
+fn put(request: &PutRequest) -> Option<Call> {
+    let (key, value) = (request.key.clone(), request.value.clone());
     let is_plain = !request.ignore_value && !request.ignore_lease && request.lease == 0;
     is_plain.then_some(Call::Put { key, value })
 }
@@ -166,7 +194,7 @@ fn transaction(request: &TxnRequest) -> Option<Call> {
     };
     let is_read =
         |operation: &RequestOp| matches!(operation.request, Some(Request::RequestRange(_)));
-    let Call::Put { key, value: new } = put(write.clone())? else {
+    let Call::Put { key, value: new } = put(write)? else {
         return None;
     };
     let is_plain =
@@ -196,7 +224,11 @@ mod tests {
     use prost::Message;
 
     use super::*;
-    use crate::framing::encode;
+    use crate::{framing::encode, proto::etcdserverpb::RangeResponse};
+
+    fn call(path: &str, frame: &Bytes) -> Option<Call> {
+        super::call(&request(path, frame)?)
+    }
 
     fn frame(message: &impl Message) -> Bytes {
         encode(message).unwrap()
@@ -259,15 +291,21 @@ mod tests {
         let queue = Some(in_queue(b"lock"));
         request.failure.push(RequestOp { request: queue });
         let changed = [("k".into(), "".into()), ("lock/".into(), "lock0".into())];
-        assert_eq!(changed_keys(TXN, &frame(&request)), changed);
-        let compressed = Bytes::from_static(b"\x01\0");
-        assert_eq!(changed_keys(PUT, &compressed), [all_keys()]);
+        assert_eq!(
+            changed_keys(TXN, Some(Request::RequestTxn(request))),
+            changed
+        );
+        let compressed = super::request(PUT, &Bytes::from_static(b"\x01\0"));
+        assert_eq!(changed_keys(PUT, compressed), [all_keys()]);
     }
 
     #[test]
     fn a_response_becomes_an_outcome() {
         let key = Bytes::from("k");
-        let call = Call::Get { key };
+        let call = RecordedCall {
+            call: Call::Get { key },
+            branch: None,
+        };
         let header = ResponseHeader {
             revision: 7,
             ..ResponseHeader::default()
@@ -280,6 +318,7 @@ mod tests {
             seen: None,
             revision: Some(7),
         };
-        assert_eq!(outcome(&call, &frame(&response)), Some(expected));
+        let response = call.response(&frame(&response)).flatten();
+        assert_eq!(response.map(outcome), Some(expected));
     }
 }

@@ -9,15 +9,18 @@ use hyper_util::{
     rt::{TokioExecutor, TokioIo},
     server::conn::auto::Builder,
 };
-use sisyphus_checker::history::{Call, OpId};
+use parking_lot::Mutex;
+use sisyphus_checker::history::OpId;
 use tokio::sync::OnceCell;
 use tonic::{body::Body, codegen::Service, transport::Channel};
 
 use super::{
-    Recording, calls,
+    Recording,
+    calls::{self, RecordedCall},
     links::{ProxyLinks, ProxyStream},
+    updates::KnownValues,
 };
-use crate::tls::connect;
+use crate::{proto::etcdserverpb::request_op::Request as KvRequest, tls::connect};
 
 /// gRPC's status code for a server that does not answer.
 const UNAVAILABLE: &str = "14";
@@ -27,6 +30,7 @@ pub(super) struct EtcdProxy {
     server: OnceCell<Channel>,
     links: Arc<ProxyLinks>,
     recording: Arc<Recording>,
+    known: Mutex<KnownValues>,
 }
 
 /// Serves a client until it closes the connection.
@@ -49,6 +53,7 @@ impl EtcdProxy {
             server: OnceCell::new(),
             links,
             recording,
+            known: Mutex::default(),
         }
     }
 
@@ -67,27 +72,41 @@ impl EtcdProxy {
         let Ok(body) = body.collect().await.map(Collected::to_bytes) else {
             return unavailable("the request ended early");
         };
-        let call = calls::call(&path, &body);
-        let changed = call.is_none().then(|| calls::changed_keys(&path, &body));
-        if let Some(changed) = changed.filter(|ranges| !ranges.is_empty()) {
-            self.recording.skip(changed, &path);
-        }
-        let operation = call.map(|call| (self.recording.invoke(client, &call), call));
+        let operations = self.invoke(client, &path, &body);
         let request = Request::from_parts(parts, Body::new(Full::new(body)));
         match self.exchange(request).await {
             Ok((response, message, status)) => {
-                if let Some((op, call)) = operation {
+                for (op, call) in operations {
                     self.complete(client, op, &call, status.as_deref(), &message);
                 }
                 response
             }
             Err(problem) => {
-                if let Some((op, call)) = operation {
-                    self.recording.lose(client, op, &call, &problem);
+                for (op, recorded) in operations {
+                    self.recording.lose(client, op, &recorded.call, &problem);
                 }
                 unavailable(&problem)
             }
         }
+    }
+
+    /// Records the calls of a request, or marks the keys that it may change.
+    fn invoke(&self, client: u64, path: &str, frame: &Bytes) -> Vec<(OpId, RecordedCall)> {
+        let request = calls::request(path, frame);
+        let calls = match (request.as_ref().and_then(calls::call), &request) {
+            (Some(call), _) => Some(vec![RecordedCall { call, branch: None }]),
+            (None, Some(KvRequest::RequestTxn(txn))) => self.known.lock().calls(txn),
+            (None, _) => None,
+        };
+        let Some(calls) = calls else {
+            let changed = calls::changed_keys(path, request);
+            if !changed.is_empty() {
+                self.recording.skip(changed, path);
+            }
+            return Vec::new();
+        };
+        let invoke = |it: RecordedCall| (self.recording.invoke(client, &it.call), it);
+        calls.into_iter().map(invoke).collect()
     }
 
     /// Forwards a request and reads the whole response. Also returns its message and gRPC's status.
@@ -119,13 +138,27 @@ impl EtcdProxy {
             .map_err(|error| error.to_string())
     }
 
-    fn complete(&self, client: u64, op: OpId, call: &Call, status: Option<&str>, message: &Bytes) {
-        if calls::shows_lease(call, message) {
-            let key = (call.key().clone(), Bytes::new());
-            self.recording.skip([key], "the key has a lease");
-        }
-        match (status, calls::outcome(call, message)) {
-            (None | Some("0"), Some(outcome)) => self.recording.complete(client, op, outcome),
+    fn complete(
+        &self,
+        client: u64,
+        op: OpId,
+        recorded: &RecordedCall,
+        status: Option<&str>,
+        message: &Bytes,
+    ) {
+        let call = &recorded.call;
+        match (status, recorded.response(message)) {
+            (None | Some("0"), Some(Some(response))) => {
+                if calls::shows_lease(&response) {
+                    self.recording.skip_key(call.key(), "the key has a lease");
+                }
+                let outcome = calls::outcome(response);
+                self.known.lock().learn(call, &outcome);
+                self.recording.complete(client, op, outcome);
+            }
+            (None | Some("0"), Some(None)) => {
+                (self.recording).refuse(client, op, "the transaction took its other branch");
+            }
             (Some(code), _) if calls::had_no_effect(code) => {
                 self.recording.refuse(client, op, &format!("status {code}"));
             }

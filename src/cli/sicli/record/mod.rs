@@ -7,8 +7,9 @@
 //! ```
 //!
 //! Every request passes unchanged. Requests to a single key are recorded: reads, writes, deletions, and compare-and-sets, of
-//! etcd's protocol (`etcd.rs`, `calls.rs`) or of Redis' (`redis.rs`, `redis_keys.rs`). The invocation is written to the file before
-//! the request is forwarded, and the completion before the response is. So the history is valid even if the proxy is killed.
+//! etcd's protocol (`etcd.rs`, `calls.rs`, `updates.rs`) or of Redis' (`redis.rs`, `redis_keys.rs`, `expiries.rs`). The invocation is
+//! written to the file before the request is forwarded, and the completion before the response is. So the history is valid even if
+//! the proxy is killed.
 //!
 //! # Unknown outcomes
 //!
@@ -17,14 +18,16 @@
 //!
 //! # Invariant
 //!
-//! No write passes without a line in the file. The checker's registers cannot express those to several keys, nor values that expire.
+//! No write passes without a line in the file. The checker's registers cannot express those to several keys, nor the end of a value.
 //! So their keys are marked as unrecorded, and all keys if the proxy cannot tell which.
 
 mod calls;
 mod etcd;
+mod expiries;
 mod links;
 mod redis;
 mod redis_keys;
+mod updates;
 
 use std::{
     io::LineWriter,
@@ -37,12 +40,13 @@ use std::{
 
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
+use parking_lot::Mutex;
 use serde_json::json;
 use sisyphus_checker::history::{Call, InitialState, OpId, Outcome, Recorder};
 use sisyphus_input::count_of;
 use tokio::net::TcpListener;
 
-use self::{etcd::EtcdProxy, links::ProxyLinks};
+use self::{etcd::EtcdProxy, expiries::Expiries, links::ProxyLinks};
 use super::{
     CommandError, CommandResult, common::Common, files, output::Output, signals::stop_requested,
 };
@@ -88,6 +92,7 @@ pub(super) enum RecordedProtocol {
 struct Recording {
     recorder: Recorder,
     clock: Clock,
+    expiries: Mutex<Expiries>,
     recorded: AtomicU64,
     /// Requests that may have written and that the history cannot express.
     skipped: AtomicU64,
@@ -105,6 +110,7 @@ pub(super) async fn run(args: &RecordArgs, common: &Common, output: &Output) -> 
     let recording = Arc::new(Recording {
         recorder: Recorder::to_writer(LineWriter::new(file), InitialState::Unknown),
         clock: Clock::system(),
+        expiries: Mutex::default(),
         recorded: AtomicU64::new(0),
         skipped: AtomicU64::new(0),
     });
@@ -125,7 +131,9 @@ pub(super) async fn run(args: &RecordArgs, common: &Common, output: &Output) -> 
     let mut text = format!("{operations} recorded; for the verdict, run: sicli check {place}");
     if skipped > 0 {
         let requests = count_of(skipped, "request");
-        text += &format!("\n{requests} could not be recorded: the file marks their keys");
+        text += &format!(
+            "\n{requests} could not be recorded: the file marks their keys, and cannot be proved linearizable"
+        );
     }
     output.answer(&text, &json!({ "recorded": recorded, "skipped": skipped }))?;
     Ok(0)
@@ -202,6 +210,11 @@ impl Recording {
                 "sicli: a request cannot be recorded ({reason}): the checker will judge its keys only up to here"
             );
         }
+    }
+
+    /// Does the same for one key.
+    fn skip_key(&self, key: &Bytes, reason: &str) {
+        self.skip([(key.clone(), Bytes::new())], reason);
     }
 
     /// Does the same for all keys.

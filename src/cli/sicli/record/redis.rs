@@ -11,12 +11,13 @@ use redis_protocol::{
     resp2::{decode::decode, types::OwnedFrame},
     resp3::{self, types::OwnedFrame as Resp3Frame},
 };
-use sisyphus_checker::history::{Call, OpId};
+use sisyphus_checker::history::{Call, OpId, Outcome};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf, copy, split};
 
 use super::{
     super::redis::{call, outcome, words},
     Recording,
+    expiries::split_lifetime,
     links::ProxyStream,
     redis_keys::{changed_keys, recorded_key},
 };
@@ -204,9 +205,12 @@ impl RedisConnection {
         if let (Some(database), Some((key, others)), true) =
             (database, arguments.split_first(), is_answered)
             && let arguments = [&[recorded_key(database, key)], others].concat()
-            && let Some(call) = call(name.as_bytes(), &arguments)
+            && let Some((call, lifetime_ms)) = call_with_lifetime(name, &arguments)
         {
-            return Some((self.recording.invoke(self.client, &call), call));
+            let op = self.recording.invoke(self.client, &call);
+            let now_us = self.recording.clock.now_us();
+            (self.recording.expiries.lock()).begin(op, &call, lifetime_ms, now_us);
+            return Some((op, call));
         }
         match (changed_keys(name, arguments), database) {
             (Some(keys), _) if keys.is_empty() => {}
@@ -226,11 +230,9 @@ impl RedisConnection {
         let mut state = self.state.lock();
         state.has_replies = true;
         match state.pending.pop_front() {
-            Some(PendingReply::Operation(op, call)) => match outcome(&call, reply) {
-                Some(outcome) => self.recording.complete(self.client, op, outcome),
-                // Redis reports an error instead of an effect.
-                None => (self.recording).refuse(self.client, op, "the server reported an error"),
-            },
+            Some(PendingReply::Operation(op, call)) => {
+                self.answer(op, &call, outcome(&call, reply))
+            }
             Some(PendingReply::Selection(database)) => {
                 if !matches!(reply, OwnedFrame::Error(_)) {
                     state.database = Some(database);
@@ -238,6 +240,24 @@ impl RedisConnection {
                 self.is_selecting.send_replace(false);
             }
             Some(PendingReply::Other) | None => {}
+        }
+    }
+
+    /// Records the outcome of a call. Redis reports an error instead of an effect.
+    fn answer(&self, op: OpId, call: &Call, outcome: Option<Outcome>) {
+        let has_written = match outcome {
+            Some(Outcome::Put { .. } | Outcome::Delete { .. }) => true,
+            Some(Outcome::CompareAndSet { succeeded, .. }) => succeeded,
+            Some(Outcome::Get { .. }) | None => false,
+        };
+        // Locked until the mark is written: no other answer may get before it.
+        let mut expiries = self.recording.expiries.lock();
+        if expiries.end(op, call.key(), has_written, self.recording.clock.now_us()) {
+            (self.recording).skip_key(call.key(), "the key may have expired");
+        }
+        match outcome {
+            Some(outcome) => self.recording.complete(self.client, op, outcome),
+            None => (self.recording).refuse(self.client, op, "the server reported an error"),
         }
     }
 
@@ -255,6 +275,14 @@ impl RedisConnection {
             }
         }
         self.is_selecting.send_replace(false);
+    }
+}
+
+/// Interprets a command as a call, with the lifetime of its value in milliseconds; `None` if it is not one of a register.
+fn call_with_lifetime(name: &str, arguments: &[Bytes]) -> Option<(Call, Option<u64>)> {
+    match split_lifetime(name, arguments) {
+        Some((arguments, lifetime_ms)) => Some((call(b"SET", &arguments)?, Some(lifetime_ms))),
+        None => Some((call(name.as_bytes(), arguments)?, None)),
     }
 }
 
