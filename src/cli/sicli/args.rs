@@ -59,6 +59,7 @@ const EXIT_CODES: &str = "Exit codes: 0 success, 1 negative result (key not foun
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Format {
     /// Human-readable text
+    #[value(aliases = ["simple", "table"])]
     Text,
     /// One JSON value per line
     Json,

@@ -61,7 +61,7 @@ pub(super) struct Common {
     #[arg(long, global = true, env = "SISYPHUS_CONTEXT", value_name = "NAME")]
     pub context: Option<String>,
     /// Output format
-    #[arg(long, global = true, value_enum, default_value_t = Format::Text)]
+    #[arg(short = 'w', long, alias = "write-out", global = true, value_enum, default_value_t = Format::Text)]
     pub output: Format,
     /// Timeout of each request, for example 500ms, 1.5s or 1m30s
     #[arg(long, global = true, default_value = "5s", value_parser = duration)]

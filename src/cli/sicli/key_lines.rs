@@ -22,7 +22,7 @@ use super::{
     files, input,
     kv::{ScanPages, prefix_not_found, prefix_range},
     lease,
-    output::{Output, format_bytes, json_bytes},
+    output::{Output, format_bytes, json_bytes, print_error},
     put_batch::{OPERATIONS_MAX, PutBatch, transaction_of},
     signals::stop_requested,
 };
@@ -108,6 +108,11 @@ pub(super) async fn export(mut client: Client, prefix: Bytes) -> CommandResult {
 /// Writes the keys of a file.
 pub(super) async fn import(mut client: Client, args: ImportArgs, output: &Output) -> CommandResult {
     let lines = read(&args)?;
+    if lines.is_empty() {
+        print_error(
+            "warning: the input has no keys; check that the export which wrote it has succeeded",
+        );
+    }
     if !args.overwrite {
         refuse_existing(&mut client, &lines).await?;
     }

@@ -36,6 +36,7 @@ mod doctor;
 mod edit;
 mod elect;
 mod endpoints;
+mod etcdctl;
 mod events;
 mod examples;
 mod export;
@@ -177,7 +178,8 @@ impl From<std::io::Error> for CommandError {
 /// for `sicli` alone, and a build of the server leaves it out.
 #[inline]
 pub fn main() -> ExitCode {
-    let matches = examples::with_examples(ClientArguments::command()).get_matches();
+    let matches = examples::with_examples(ClientArguments::command()).try_get_matches();
+    let matches = matches.unwrap_or_else(|error| etcdctl::with_replacements(error).exit());
     let mut args = ClientArguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     if matches!(args.command, ClientCommand::Config(ConfigCommand::Set)) {
         args.common.forget_variables(&matches);

@@ -73,7 +73,7 @@ Examples:
 
 /// A distributed, strongly consistent key-value store
 #[derive(Debug, Parser)]
-#[command(name = "sisyphus", version, about, max_term_width = 100)]
+#[command(name = "sisyphus", version, max_term_width = 100)]
 struct ServerArguments {
     #[command(subcommand)]
     command: ServerCommand,

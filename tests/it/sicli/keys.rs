@@ -27,6 +27,11 @@ async fn a_prefix_is_exported_and_imported_with_its_leases() {
         run("import", lines.collect::<String>().as_bytes()).1,
         "imported 300 keys\n"
     );
+    let (code, _, warning) = run("import", b"\n");
+    assert!(
+        code == Some(0) && warning.contains("has no keys"),
+        "{warning}"
+    );
     run("put a/bytes", b"\xff\n");
     let (_, stored, _) = run("put a/leased v --ttl 10m", b"");
     assert!(stored.contains("for 600 seconds"), "{stored}");
