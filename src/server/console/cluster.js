@@ -2,7 +2,7 @@
 
 function showCluster() {
   showHealth();
-  show(byId("problems"), problems().map(({ level, text }) => notice(level, text)));
+  show(byId("problems"), problems().map(({ level, text }) => notice(level, withCode(text))));
   show(byId("figures"), figures());
   show(byId("nodes"), nodeTable());
   const lastShards = [cluster.health, ...cluster.nodes.map((node) => node.status)].map((report) => report?.shards.at(-1)?.shard ?? 0);

@@ -44,6 +44,11 @@ function notice(level, ...children) {
   return h("div", { class: `notice ${level}`, role: level === "bad" ? "alert" : null }, h("div", {}, ...children));
 }
 
+/** Splits a text into its parts, of which those between backticks become code. */
+function withCode(text) {
+  return text.split(/`([^`]+)`/).map((part, at) => (at % 2 === 1 ? h("code", {}, part) : part));
+}
+
 /** Shows a short message for some seconds. */
 function toast(text) {
   const box = byId("toast");

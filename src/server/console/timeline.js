@@ -37,13 +37,20 @@ function intervalsOf({ bounds, samples }) {
   }));
 }
 
+/** Returns the time of an event, with its day unless that is today. A narrow column breaks only between the two. */
+function eventTime(time) {
+  const isToday = time.toDateString() === new Date().toDateString();
+  const day = isToday ? null : [h("span", {}, time.toLocaleDateString([], { month: "short", day: "numeric" })), " "];
+  return h("time", { datetime: time.toISOString(), title: time.toLocaleString() }, day, h("span", {}, time.toLocaleTimeString()));
+}
+
 /** Shows the latest events of all nodes. The list stays if the node does not respond. */
 async function showEvents() {
   const list = await report(`/v1/events?limit=${EVENTS_SHOWN}`).catch(() => null);
   if (!list) return;
   const name = (id) => cluster.nodes.find((node) => node.id === String(id))?.name ?? `member ${id}`;
   const rows = list.events.toReversed().map((event) => [
-    new Date(event.time_ms).toLocaleString(),
+    eventTime(new Date(event.time_ms)),
     event.text,
     h("small", {}, event.seen_by.length === cluster.nodes.length ? "all" : event.seen_by.map(name).join(", ")),
   ]);

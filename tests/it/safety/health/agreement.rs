@@ -193,7 +193,8 @@ fn assert_alerts(kinds: &BTreeSet<String>, metrics: &[Option<String>]) {
 
 /// Returns the cause of a finding that a text lacks. Its numbers may have changed meanwhile.
 fn missing_cause<'a>(report: &'a Value, text: &str) -> Option<&'a str> {
-    let words = |text: &str| text.replace(|letter: char| letter.is_ascii_digit(), "");
+    let words =
+        |text: &str| text.replace(|letter: char| letter.is_ascii_digit() || letter == '`', "");
     let findings = report["findings"].as_array().unwrap().iter();
     let mut causes = findings.map(|finding| finding["cause"].as_str().unwrap());
     causes.find(|cause| !words(text).contains(&words(cause)))
