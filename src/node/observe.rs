@@ -33,6 +33,10 @@ pub trait Observer: Send + Sync + 'static {
     #[doc(hidden)]
     fn outdated(&self, _: ShardId, _before: &str, _after: &str) {}
 
+    /// Shows the entries that a replica receives without a leader, because it has fetched them.
+    #[doc(hidden)]
+    fn fetched(&self, _: ShardId, _entries: &[Entry]) {}
+
     /// Records that this node is about to give up the entries and the state of its replica of a data shard.
     #[doc(hidden)]
     fn removes_replica(&self, _: ShardId) {}

@@ -1,7 +1,6 @@
 //! The oracles of backups and disasters as parts of the set, and the set with which the next cluster begins.
 
 use sisyphus::{
-    gateway::SHARD,
     machine::{KeyRange, KeyValue},
     node::Event,
     types::{Index, NodeId, Revision, ShardId},
@@ -22,10 +21,8 @@ use super::{
     entry_times::EntryTimes,
     pruning::Pruning,
     quarantine::QuarantineRules,
-    quorum_durability::QuorumDurability,
     reference::ReferenceStore,
     restores::{check_image, with_tail},
-    timeline::OracleTimeline,
 };
 
 /// The state of BAK, PRUN, REST and QUAR.
@@ -113,12 +110,7 @@ impl DisasterOracles for OracleSet {
                 Some((image, ahead)) => store.imported().restored(image.base, *ahead),
             }
         });
-        let base = reference.at(0).index;
-        Box::new(OracleSet {
-            quorum_durability: QuorumDurability::after(SHARD, base),
-            timeline: OracleTimeline::new(plan, reference),
-            ..OracleSet::new(plan)
-        })
+        Box::new(OracleSet::beginning_with(plan, reference))
     }
 
     fn diverged(&mut self) {

@@ -230,7 +230,9 @@ fn is_quorum(membership: &Membership, nodes: &BTreeSet<NodeId>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracle::{LeaderCompleteness, state_oracle::WithState, testing::*};
+    use crate::oracle::{
+        leader_completeness::LeaderCompleteness, state_oracle::WithState, testing::*,
+    };
 
     fn ids(ids: &[u64]) -> BTreeSet<NodeId> {
         ids.iter().copied().map(NodeId).collect()

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 
 use sisyphus::{
     node::Event,
-    raft::{Body, HardState, Message, Restored},
+    raft::{Body, Entry, HardState, Message, Restored},
     types::{Index, NodeId, ShardId},
 };
 
@@ -69,6 +69,14 @@ impl StateOracle for PersistBeforeReply {
 }
 
 impl PersistBeforeReply {
+    /// Records entries that `node` has fetched, and may give to its log.
+    pub(super) fn fetched(&mut self, node: NodeId, shard: ShardId, entries: &[Entry]) {
+        self.written
+            .entry(shard)
+            .or_default()
+            .fetched(node, entries);
+    }
+
     /// Returns the check of a disk image that `node` might leave at this moment.
     pub(super) fn recovery_check(
         &self,

@@ -9,7 +9,7 @@ use crate::{
     config::Limits,
     env::Clock,
     node::{Failure, repair::findings::Findings, shard::SYSTEM},
-    raft::{Body, Message, Raft},
+    raft::{Body, Message, Notice, NoticeBody, Raft},
     rpc::{LeaderResult, PeerBody},
     types::{Index, LogPosition, NodeId, Term},
 };
@@ -125,6 +125,16 @@ impl RaftGroup {
     pub fn tick(&mut self) {
         self.raft.set_wall_ms(self.clock.wall_ms());
         self.raft.tick(self.now_us());
+    }
+
+    /// Passes the notice of a peer to Raft.
+    pub fn notice(&mut self, notice: Notice) {
+        if let Some(observer) = &self.outbox.observer
+            && let NoticeBody::Entries { entries, .. } = &notice.body
+        {
+            observer.fetched(self.outbox.shard, entries);
+        }
+        self.raft.notice(notice);
     }
 
     /// Passes the message of a peer to Raft.

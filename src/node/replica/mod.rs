@@ -278,7 +278,7 @@ impl Replica {
         let group = &mut self.group;
         let (from, body, report) = match message {
             InboxMessage::Body { from, body, report } => (from, body, report),
-            InboxMessage::Notice(notice) => return group.raft.notice(notice),
+            InboxMessage::Notice(notice) => return group.notice(notice),
         };
         match body {
             PeerBody::Raft(message) => self.step(message),

@@ -27,7 +27,7 @@ use sisyphus::{
     lsm::VerifyReport,
     machine::{Page, Query, Reader, Txn},
     node::Event,
-    raft::Restored,
+    raft::{Entry, Restored},
     types::{Index, LogPosition, NodeId, RequestId, Revision, ShardId},
 };
 use sisyphus_checker::history::{self, History};
@@ -81,6 +81,9 @@ pub trait Oracles: backups::DisasterOracles + Send {
 
     /// Records the commands for which an entry of the system group reserves revisions.
     fn reserved(&mut self, at: LogPosition, commands: Vec<Bytes>);
+
+    /// Records the entries that `node` has received as the answer to a fetch.
+    fn fetched(&mut self, node: NodeId, shard: ShardId, entries: &[Entry]);
 
     /// Checks that `node` may give up its replica of a data shard, and records that its log may be gone from now on.
     fn replica_removed(&mut self, node: NodeId, shard: ShardId) -> OracleResult;

@@ -12,6 +12,7 @@ use sisyphus::{
     gateway::SHARD,
     machine::{EntryOutcome, Machine, TEST_VERSION},
     node::{Event, Observer},
+    raft::Entry,
     types::{Index, LogPosition, NodeId, ShardId},
 };
 
@@ -147,6 +148,12 @@ impl Observer for ProcessObserver {
     fn marks_log(&self, shard: ShardId, is_incomplete: bool) {
         if let Some(world) = self.world() {
             world.check(|oracles| oracles.log_marked(self.node, shard, is_incomplete));
+        }
+    }
+
+    fn fetched(&self, shard: ShardId, entries: &[Entry]) {
+        if let Some(world) = self.world() {
+            (world.monitor.lock().oracles).fetched(self.node, shard, entries);
         }
     }
 

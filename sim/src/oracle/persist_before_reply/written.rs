@@ -2,7 +2,7 @@
 //!
 //! | recovered | must be |
 //! |---|---|
-//! | an entry | equal in all its content to the one that the node persisted there, or else to one that it received or sent |
+//! | an entry | equal in all its content to the one that the node persisted there, or else to one that it received, fetched or sent |
 //! | a vote | for the node itself, or for a candidate that asked it in that term |
 //! | a term without a vote | one that some node has reached |
 //! | the base | an entry that some node persisted, with the membership as of that entry |
@@ -105,6 +105,11 @@ impl WrittenLogs {
         Ok(())
     }
 
+    /// Records entries that `node` has fetched from another replica.
+    pub fn fetched(&mut self, node: NodeId, entries: &[Entry]) {
+        self.of(node).add_pending(entries);
+    }
+
     /// Returns the part that concerns the log of `node`.
     pub fn for_node(&self, node: NodeId) -> WrittenLogs {
         let replica = self
@@ -201,16 +206,18 @@ impl WrittenLog {
     fn exchanged(&mut self, message: &Message) {
         match &message.body {
             Body::Vote { .. } => _ = self.candidates.insert((message.term, message.from)),
-            Body::Append { entries, .. } => {
-                let is_new = |entry: &&Entry| !self.persisted.contains_key(&entry.at);
-                for Entry { at, payload } in entries.iter().filter(is_new) {
-                    let known = self.pending.entry(*at).or_default();
-                    if !known.contains(payload) {
-                        known.push(payload.clone());
-                    }
-                }
-            }
+            Body::Append { entries, .. } => self.add_pending(entries),
             _ => {}
+        }
+    }
+
+    fn add_pending(&mut self, entries: &[Entry]) {
+        let is_new = |entry: &&Entry| !self.persisted.contains_key(&entry.at);
+        for Entry { at, payload } in entries.iter().filter(is_new) {
+            let known = self.pending.entry(*at).or_default();
+            if !known.contains(payload) {
+                known.push(payload.clone());
+            }
         }
     }
 
