@@ -4,9 +4,11 @@ use std::{path::Path, time::Duration};
 
 use sisyphus::{
     config::{Auth, Config, HistoryLimit, InitialMember, Limits, Listen, Tls},
+    env::Clock,
     service::{Addresses, Listeners, Server},
     types::NodeId,
 };
+use tokio::time::timeout;
 
 use crate::support::ELECTION_TICKS;
 pub use crate::support::TempDir;
@@ -87,7 +89,7 @@ pub async fn start_beside(
     Server::start_on(config, sockets).await.unwrap()
 }
 
-/// Starts a cluster of three nodes.
+/// Starts a cluster of three nodes, and waits until they have a leader.
 pub async fn three_nodes(dir: &TempDir) -> Vec<Server> {
     three_nodes_with(dir, |_| ()).await
 }
@@ -111,5 +113,12 @@ pub async fn three_nodes_with(dir: &TempDir, change: impl Fn(&mut Config)) -> Ve
     for (config, sockets) in configs.into_iter().zip(sockets) {
         servers.push(Server::start_on(config, sockets).await.unwrap());
     }
+    // A node that has waited long for the others refuses some requests at once, until it knows a leader.
+    let election = async {
+        while !servers.iter().all(|server| server.gateway().has_leader()) {
+            Clock::system().sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(TIMEOUT, election).await.expect("a leader");
     servers
 }
