@@ -185,7 +185,7 @@ async fn a_certificate_that_expires_soon_is_a_finding_until_it_is_renewed() {
     let dir = cluster.dir();
     std::fs::rename(dir.join("renewed.crt"), dir.join("node.crt")).unwrap();
     let began = std::time::Instant::now();
-    while sicli(&cluster, health).0 != 0 {
+    while !crate::support::is_healthy(&sicli(&cluster, &format!("-w json {health}")).1) {
         assert!(began.elapsed() < crate::support::PATIENCE);
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     }

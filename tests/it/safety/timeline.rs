@@ -7,7 +7,7 @@ use std::{fs, process::Command};
 use serde_json::{Value, json};
 
 use super::{CHEAP_HASHES, Caller, eventually, sicli};
-use crate::support::{Cluster, introduced};
+use crate::support::{Cluster, introduced, is_healthy};
 
 /// Returns the events that one node lists.
 fn events(cluster: &Cluster, at: usize) -> Vec<Value> {
@@ -85,8 +85,7 @@ async fn a_node_does_not_take_its_own_pause_for_the_silence_of_others() {
     let cluster = Cluster::start("events-pause", 3);
     introduced(&cluster).await;
     eventually("all hear each other", async || {
-        let (is_healthy, text) = sicli(&cluster, 2, "cluster health");
-        is_healthy && !text.contains("unknown")
+        is_healthy(&sicli(&cluster, 2, "-w json cluster health").1)
     })
     .await;
     let before = events(&cluster, 0).len();

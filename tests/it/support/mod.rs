@@ -31,6 +31,7 @@ pub use self::{
     members::introduced,
     ports::{free_addresses, free_offset},
     shared::{TempDir, empty_dir, remove_after_test},
+    status::{OF_THE_LOAD, is_healthy},
 };
 
 /// Timeout of every step; long enough for a loaded machine.

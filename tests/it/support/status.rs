@@ -2,9 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use serde_json::Value;
 use sisyphus::{client::Connections, env::Clock, rpc::proto::etcdserverpb::StatusResponse};
 
 use super::{Cluster, PATIENCE, POLL_INTERVAL};
+
+/// The findings that a busy machine causes, and that last for minutes.
+pub const OF_THE_LOAD: [&str; 2] = ["slow-disk", "frequent-elections"];
 
 /// Timeout of a status request.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -60,4 +64,11 @@ impl Cluster {
             Clock::system().sleep(POLL_INTERVAL).await;
         }
     }
+}
+
+/// Returns true if the JSON of `sicli cluster health` has no other findings than [those of the load](OF_THE_LOAD).
+pub fn is_healthy(report: &str) -> bool {
+    let report: Value = serde_json::from_str(report).unwrap_or_default();
+    let is_of_load = |finding: &Value| OF_THE_LOAD.iter().any(|kind| finding["kind"] == *kind);
+    (report["findings"].as_array()).is_some_and(|findings| findings.iter().all(is_of_load))
 }

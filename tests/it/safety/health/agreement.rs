@@ -9,7 +9,7 @@ use super::alerts;
 use crate::{
     api::{browser::Page, client::send},
     safety::eventually,
-    support::Cluster,
+    support::{Cluster, OF_THE_LOAD},
 };
 
 /// Each kind of finding in the metrics, with the alerts of which one must fire.
@@ -65,9 +65,6 @@ pub const ALERTS: [(&str, &[&str]); 26] = [
     ("near-ceiling", &["SisyphusHealthFinding"]),
     ("above-quota", &["SisyphusHealthFinding"]),
 ];
-
-/// The findings that a busy machine causes, and that last for minutes.
-pub const OF_THE_LOAD: [&str; 2] = ["slow-disk", "frequent-elections"];
 
 /// The alerts about the machine that runs the test.
 const OF_THE_MACHINE: [&str; 1] = ["SisyphusDiskFilling"];

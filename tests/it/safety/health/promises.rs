@@ -4,12 +4,12 @@ use std::{fs, os::unix::fs::symlink, process::Command};
 
 use serde_json::Value;
 
-use super::agreement::{Nodes, OF_THE_LOAD};
+use super::agreement::Nodes;
 use crate::{
     api::client::send,
     certificates::openssl::prepared,
     safety::{CHEAP_HASHES, Caller, eventually, sicli},
-    support::{Cluster, introduced},
+    support::{Cluster, OF_THE_LOAD, introduced},
 };
 
 /// Returns the findings in the report of a node.
