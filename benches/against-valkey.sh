@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures the Redis protocol of three nodes beside their gRPC, and beside Valkey with `appendfsync always` and two replicas. All clients
-# use the leader, or the primary. docs/benchmarks.md has the figures.
+# use the leader, or the primary. docs/benchmarks.txt has the figures.
 #
 #   benches/against-valkey.sh                   builds what it needs, and takes about five minutes
 #   SECONDS_EACH=2 BIN=target/release benches/against-valkey.sh

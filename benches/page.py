@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""Runs the commands of docs/benchmarks.md, and writes their output into that page.
+"""Runs the commands in docs/benchmarks.txt, and writes their output into that file.
 
     benches/page.py                   all of them
     benches/page.py failover sizing   those that contain one of these texts
 
-The page says what to build and install first. The output of a command that fails is not written.
+docs/benchmarks.md says what to build and install first, and sums up the figures.
+The output of a command that fails is not written.
 """
 
 import argparse
@@ -15,10 +16,10 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-PAGE = ROOT / "docs" / "benchmarks.md"
+PAGE = ROOT / "docs" / "benchmarks.txt"
 
 # A block with one command and its output.
-BLOCK = re.compile(r"^```console\n\$ ([^\n]+)\n.*?^```$", re.MULTILINE | re.DOTALL)
+BLOCK = re.compile(r"^\$ ([^\n]+)\n.*?(?=^\n\$ |\Z)", re.MULTILINE | re.DOTALL)
 
 
 def measure(command: str) -> str | None:
@@ -35,7 +36,7 @@ def measure(command: str) -> str | None:
 
 def record(command: str, output: str) -> None:
     """Replaces the output of a command in the page."""
-    block = f"```console\n$ {command}\n{output}\n```"
+    block = f"$ {command}\n{output}\n"
     page = BLOCK.sub(lambda old: block if old[1] == command else old[0], PAGE.read_text("utf-8"))
     PAGE.write_text(page, "utf-8")
 

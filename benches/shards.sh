@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures sharded clusters of real processes on one machine. docs/benchmarks.md has the figures.
+# Measures sharded clusters of real processes on one machine. docs/benchmarks.txt has the figures.
 #
 #   placement   five nodes with ten shards: the share of the data that each stores, and of the shards that it leads
 #   join        a sixth node joins while clients work, who repeat no write of unknown outcome
