@@ -11,7 +11,7 @@
 
 use std::{fs, path::Path, process::Command};
 
-use crate::support::{Cluster, free_addresses, needs};
+use crate::support::{Cluster, OF_THE_LOAD, free_addresses, needs};
 
 /// The start of every script. `CLUSTER` has the members of `sisyphus dev`.
 const PRELUDE: &str = r#"
@@ -81,14 +81,21 @@ fn with_free_ports(script: &str) -> String {
     pieces.collect()
 }
 
+fn read_page(name: &str) -> String {
+    fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(name)).unwrap()
+}
+
 /// Runs the commands of a page after a script.
 fn check(name: &str, before: &str) {
+    check_text(name, &read_page(name), before);
+}
+
+fn check_text(name: &str, page: &str, before: &str) {
     let tools = [&needs::CURL, &needs::ETCDCTL, &needs::REDIS_CLI];
     if !tools.into_iter().all(|tool| needs::tool(tool).is_some()) {
         return;
     }
-    let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(name)).unwrap();
-    let (commands, mut script) = (commands(&page), format!("{PRELUDE}{before} || exit\n"));
+    let (commands, mut script) = (commands(page), format!("{PRELUDE}{before} || exit\n"));
     assert!(commands.len() > 1, "{name} has lost its tested blocks");
     for (number, (command, _)) in commands.iter().enumerate() {
         let mut command = command.replace("/srv/", "./").replace("/tmp/", "./");
@@ -105,7 +112,7 @@ fn check(name: &str, before: &str) {
             command = format!("exec {command}\n}} >out-{number} & {{ :");
         }
         script += &format!(
-            "{{ {command}\n}} >>out-{number} || {{ echo 'command {number} failed' >&2; exit 1; }}\n"
+            "{{ {command}\n}} >>~/out-{number} || {{ echo 'command {number} failed' >&2; exit 1; }}\n"
         );
     }
     let place = Cluster::reserve(&format!("manual-{}", name.replace('/', "-")), 0);
@@ -164,4 +171,46 @@ fn the_pages_for_operators_work() {
 #[test]
 fn the_failover_of_the_manual_works() {
     check("docs/operations.md", "true");
+}
+
+/// The three machines are the folders `db1` to `db3`. Functions stand in for the package and for systemd.
+const MACHINES: &str = r#"
+unset SISYPHUS_ENDPOINTS
+apt() { mkdir -p etc/sisyphus etc/default; }
+systemctl() { env $(cat etc/default/sisyphus) sisyphus serve --config etc/sisyphus/sisyphus.toml --limit election_ticks=16 >log 2>&1 & }
+enter() { mkdir db$1 && cp sisyphus.toml certs/{ca,server,server-key}.pem db$1 && cd db$1; }
+is_healthy() { sicli -w json cluster health >health.json; [ $? -lt 2 ] && ! grep -o '"kind":"[^"]*' health.json | grep -vE "$OF_THE_LOAD" >&2; }
+await_health() { for _ in {1..600}; do is_healthy && return; sleep 0.1; done; false; }
+export BACKUPS=$PWD/backups"#;
+
+#[test]
+fn the_way_to_production_works() {
+    let name = "docs/production.md";
+    let page = read_page(name);
+    let (before, rest) = page
+        .split_once("<!-- tested on each machine -->\n```console\n")
+        .unwrap();
+    let (steps, after) = rest.split_once("```").unwrap();
+    let on_machine = |number| {
+        let steps = steps.replace("NODE=1", &format!("NODE={number}"));
+        format!("\n$ enter {number}\n{steps}$ cd ..").replace("\n# ", "\n$ ")
+    };
+    let steps = String::from_iter((1..=3).map(on_machine));
+    let mut page = format!("{before}<!-- tested -->\n```console{steps}\n```{after}");
+    for (shown, local) in [
+        ("db1.internal:", "127.0.0.1:"),
+        ("db2.internal:", "127.0.0.1:2"),
+        ("db3.internal:", "127.0.0.1:3"),
+        ("db1.internal,db2.internal,db3.internal", "127.0.0.1"),
+        ("-o sisyphus ", ""),
+        ("/etc/", "etc/"),
+        ("/var/", "var/"),
+        ("s3://backups/orders", "$BACKUPS"),
+        ("$ sicli cluster health\nhealthy", "$ await_health"),
+    ] {
+        assert!(page.contains(shown), "{name} has lost {shown}");
+        page = page.replace(shown, local);
+    }
+    let before = format!("OF_THE_LOAD='{}'{MACHINES}", OF_THE_LOAD.join("|"));
+    check_text(name, &page, &before);
 }
