@@ -21,6 +21,7 @@ const ALERT_TESTS: &str = include_str!("../../../deploy/prometheus/alerts.test.y
 const OPERATIONS: &str = include_str!("../../../docs/operations.md");
 const RECOVERY: &str = include_str!("../../../docs/recovery.md");
 const MONITORING: &str = include_str!("../../../docs/monitoring.md");
+const SUPPORT: &str = include_str!("../../../docs/support.md");
 const RUNBOOKS: &str = include_str!("../../../docs/runbooks.md");
 
 /// Prefixes of the metrics' names.
@@ -144,7 +145,9 @@ async fn every_metric_in_the_dashboard_the_alerts_and_the_manual_is_exported() {
     // The manual names metric families; a histogram consists of three metrics.
     let known =
         |name: &&str| exported.contains(*name) || exported.contains(&format!("{name}_count"));
-    let documented = metrics(MONITORING);
+    let (_, deprecated) = SUPPORT.split_once("### Metrics of 0.1").unwrap();
+    let deprecated = metrics(deprecated.split("\n#").next().unwrap());
+    let documented = &metrics(MONITORING) | &deprecated;
     for (place, named) in [
         ("recovery.md", metrics(RECOVERY)),
         ("runbooks.md", metrics(RUNBOOKS)),
