@@ -254,7 +254,7 @@ async fn the_console_shows_what_is_left_without_a_majority() {
     };
     // A node needs a majority to record that it has started.
     page.wait_for("3 of 3 voters").await;
-    page.wait_until("cluster.leader && cluster.nodes.every((node) => node.hasStarted)")
+    page.wait_until("document.getElementById('nodes').innerText.includes('leader')")
         .await;
     // A hidden page does not poll, so this one still counts on a leader when it reads the keys.
     page.evaluate("void Object.defineProperty(document, 'hidden', { value: true })")
