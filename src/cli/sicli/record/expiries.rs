@@ -3,7 +3,7 @@
 //! Until its lifetime can be over, such a value is like any other. So its write is recorded, and the key is marked only if a client
 //! uses it later than that, without another write in between.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use sisyphus_checker::history::{Call, OpId};
@@ -13,7 +13,7 @@ const SHORTEST_MS_US: u64 = 990;
 
 /// The writes with a lifetime whose values the keys may still have.
 #[derive(Default)]
-pub(super) struct Expiries(HashMap<Bytes, Vec<ExpiringWrite>>);
+pub(super) struct Expiries(BTreeMap<Bytes, Vec<ExpiringWrite>>);
 
 struct ExpiringWrite {
     op: OpId,

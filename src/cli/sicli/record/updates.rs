@@ -4,7 +4,7 @@
 //! the same value at two revisions. Therefore a failed comparison counts as a request without effect; if the transaction then
 //! reads the key, that read is recorded. A revision that no response has shown is not checked, but the write is.
 
-use std::{cmp::Ordering, collections::HashMap};
+use std::{cmp::Ordering, collections::BTreeMap};
 
 use bytes::Bytes;
 use sisyphus_checker::history::{Call, Outcome, Revision};
@@ -24,7 +24,7 @@ const ENTRY_BYTES: usize = 128;
 /// The latest value of each key that a response has shown, with its revision.
 #[derive(Default)]
 pub(super) struct KnownValues {
-    latest: HashMap<Bytes, (Revision, Bytes)>,
+    latest: BTreeMap<Bytes, (Revision, Bytes)>,
     bytes: usize,
 }
 
