@@ -14,7 +14,9 @@ const REQUIRES_LEADER: &str = "grpc-metadata-hasleader: true";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_pauses_fails_no_write_and_ends_no_watch() {
-    let cluster = Cluster::start_with("short-stall", 3, &["--limit=request_timeout_ms=30000"]);
+    // The pauses below must be longer than the longest election timeout, 300 ms.
+    let limits = ["--limit=request_timeout_ms=30000;election_ticks=6"];
+    let cluster = Cluster::start_with("short-stall", 3, &limits);
     let mut nodes = Vec::new();
     for at in 0..3 {
         nodes.push(
