@@ -6,7 +6,7 @@
 //! index (thesis §6.4) must not be older than any result that a client had received before the read was
 //! requested.
 //!
-//! This oracle detects a missing sync without a crash. [`Monotonicity`](super::Monotonicity) detects the
+//! This oracle detects a missing sync without a crash. [`monotonicity`](super::monotonicity) detects the
 //! consequence: the disk has lost something that the node had reported as durable. Both rely on the reports of
 //! nodes. Samples compare these with the disk, in the image that a power loss might leave at that moment
 //! ([`DurablePromises`]). The converse is checked at every restart and in those images: the disk contains nothing else than
