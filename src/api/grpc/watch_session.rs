@@ -123,12 +123,16 @@ impl WatchSession {
 
     /// Serves the stream until its client has gone. One that sends no more requests still receives events.
     pub async fn run(self, requests: Receiver<WatchRequest>) {
-        // Also within a step, which may hold events while it waits for memory.
-        let responses = self.responses.clone();
+        // Also within a step, which may hold events while it waits for memory, or wait for a leader to check a token.
+        let (responses, gateway) = (self.responses.clone(), self.frontend.gateway.clone());
+        let requires_leader = self.requires_leader;
         select! {
             biased;
             () = self.serve(requests) => {}
             () = responses.closed() => {}
+            () = gateway.leader_absent_for(|_| false), if requires_leader => {
+                let _ = responses.send(Err(errors::no_leader())).await;
+            }
         }
     }
 
