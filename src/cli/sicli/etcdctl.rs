@@ -3,7 +3,7 @@
 use clap::error::{ContextKind, ContextValue, Error};
 
 /// The first word of each such command, with the commands that replace it.
-const REPLACEMENTS: [(&str, &[&str]); 8] = [
+const REPLACEMENTS: [(&str, &[&str]); 7] = [
     ("health", &["cluster health"]),
     ("status", &["cluster status"]),
     ("endpoint", &["cluster health", "cluster status"]),
@@ -22,8 +22,11 @@ const REPLACEMENTS: [(&str, &[&str]); 8] = [
         &["backup save", "backup verify", "backup restore"],
     ),
     ("compaction", &["compact"]),
-    ("defrag", &["compact latest --physical"]),
 ];
+
+/// The tip for `defrag`, which has no replacement.
+const NO_DEFRAG: &str =
+    "none is needed: the space of compacted revisions is freed in the background";
 
 /// Lets the error about an unknown command name its replacements, instead of commands with a similar spelling.
 pub(super) fn with_replacements(mut error: Error) -> Error {
@@ -33,14 +36,15 @@ pub(super) fn with_replacements(mut error: Error) -> Error {
     let known = REPLACEMENTS
         .iter()
         .find(|(word, _)| Some(*word) == typed.as_deref());
-    if let Some((_, commands)) = known {
-        let tips = commands.iter().map(|it| format!("try `sicli {it}`").into());
-        error.remove(ContextKind::SuggestedSubcommand);
-        error.insert(
-            ContextKind::Suggested,
-            ContextValue::StyledStrs(tips.collect()),
-        );
-    }
+    let tips = match known {
+        Some((_, commands)) => {
+            Vec::from_iter(commands.iter().map(|it| format!("try `sicli {it}`").into()))
+        }
+        None if typed.as_deref() == Some("defrag") => vec![NO_DEFRAG.into()],
+        None => return error,
+    };
+    error.remove(ContextKind::SuggestedSubcommand);
+    error.insert(ContextKind::Suggested, ContextValue::StyledStrs(tips));
     error
 }
 
@@ -70,6 +74,15 @@ mod tests {
                 assert_eq!(help.kind(), ErrorKind::DisplayHelp, "{command}");
             }
         }
+    }
+
+    #[test]
+    fn defrag_suggests_no_command() {
+        let error = with_replacements(parse("defrag").unwrap_err()).to_string();
+        assert!(
+            error.contains(NO_DEFRAG) && !error.contains("try `"),
+            "{error}"
+        );
     }
 
     #[test]
