@@ -46,6 +46,13 @@ pub(super) struct RecordedCall {
     pub branch: Option<bool>,
 }
 
+/// The part of a response that concerns a call.
+pub(super) enum CallResponse {
+    Made(Response),
+    /// The transaction took its other branch.
+    NotMade,
+}
+
 /// Decodes a request to one of those paths; `None` if it cannot be read.
 pub(super) fn request(path: &str, frame: &Bytes) -> Option<Request> {
     match path {
@@ -112,8 +119,8 @@ pub(super) fn call(request: &Request) -> Option<Call> {
 }
 
 impl RecordedCall {
-    /// Returns its part of a response: `Some(None)` if the transaction took the other branch, `None` if the response is invalid.
-    pub fn response(&self, frame: &Bytes) -> Option<Option<Response>> {
+    /// Returns its part of a response; `None` if that is invalid.
+    pub fn response(&self, frame: &Bytes) -> Option<CallResponse> {
         let response = match (&self.call, self.branch) {
             (Call::Get { .. }, None) => Response::ResponseRange(decode(frame)?),
             (Call::Put { .. }, None) => Response::ResponsePut(decode(frame)?),
@@ -121,13 +128,13 @@ impl RecordedCall {
             (call, branch) => {
                 let txn: TxnResponse = decode(frame)?;
                 match call {
-                    _ if branch == Some(!txn.succeeded) => return Some(None),
+                    _ if branch == Some(!txn.succeeded) => return Some(CallResponse::NotMade),
                     Call::CompareAndSet { .. } => Response::ResponseTxn(txn),
                     _ => txn.responses.into_iter().next()?.response?,
                 }
             }
         };
-        Some(Some(response))
+        Some(CallResponse::Made(response))
     }
 }
 
@@ -186,28 +193,30 @@ fn delete(request: &DeleteRangeRequest) -> Option<Call> {
 /// Recognises a compare-and-set: one condition on the value or the absence of a key, a put to the same key if it holds, and
 /// at most reads otherwise.
 fn transaction(request: &TxnRequest) -> Option<Call> {
+    let (compare, write) = guarded_call(request)?;
+    let is_read =
+        |operation: &RequestOp| matches!(operation.request, Some(Request::RequestRange(_)));
+    let Call::Put { key, value: new } = write else {
+        return None;
+    };
+    let expected = expected(compare).filter(|_| request.failure.iter().all(is_read))?;
+    Some(Call::CompareAndSet { key, expected, new })
+}
+
+/// Recognises a transaction that tests one key for equality, and makes one call on that key if the test succeeds.
+pub(super) fn guarded_call(request: &TxnRequest) -> Option<(&Compare, Call)> {
     let ([compare], [operation]) = (&request.compare[..], &request.success[..]) else {
         return None;
     };
-    let Some(Request::RequestPut(write)) = &operation.request else {
-        return None;
-    };
-    let is_read =
-        |operation: &RequestOp| matches!(operation.request, Some(Request::RequestRange(_)));
-    let Call::Put { key, value: new } = put(write)? else {
-        return None;
-    };
-    let is_plain =
-        compare.key == key && compare.range_end.is_empty() && request.failure.iter().all(is_read);
-    let expected = expected(compare).filter(|_| is_plain)?;
-    Some(Call::CompareAndSet { key, expected, new })
+    let call = call(operation.request.as_ref()?)?;
+    let is_plain = compare.result == CompareResult::Equal as i32
+        && compare.range_end.is_empty()
+        && compare.key == call.key();
+    is_plain.then_some((compare, call))
 }
 
 /// Returns the value that a condition requires, `Some(None)` for an absent key, and `None` for another condition.
 fn expected(compare: &Compare) -> Option<Option<Bytes>> {
-    if compare.result != CompareResult::Equal as i32 {
-        return None;
-    }
     match &compare.target_union {
         Some(TargetUnion::Value(value)) => Some(Some(value.clone())),
         Some(
@@ -318,7 +327,9 @@ mod tests {
             seen: None,
             revision: Some(7),
         };
-        let response = call.response(&frame(&response)).flatten();
-        assert_eq!(response.map(outcome), Some(expected));
+        let Some(CallResponse::Made(response)) = call.response(&frame(&response)) else {
+            panic!("the call was made");
+        };
+        assert_eq!(outcome(response), expected);
     }
 }

@@ -11,6 +11,9 @@ use sisyphus_checker::history::{Call, OpId};
 /// The microseconds that a millisecond of the server has at least.
 const SHORTEST_MS_US: u64 = 990;
 
+/// The most keys whose lifetimes are followed.
+const KEYS_MAX: usize = 200_000;
+
 /// The writes with a lifetime whose values the keys may still have.
 #[derive(Default)]
 pub(super) struct Expiries(BTreeMap<Bytes, Vec<ExpiringWrite>>);
@@ -25,10 +28,13 @@ struct ExpiringWrite {
 }
 
 impl Expiries {
-    /// Takes note of an invocation at `now_us`.
-    pub fn begin(&mut self, op: OpId, call: &Call, lifetime_ms: Option<u64>, now_us: u64) {
+    /// Takes note of an invocation at `now_us`. Returns false if there is no room for its lifetime, so that its key must be marked.
+    pub fn begin(&mut self, op: OpId, call: &Call, lifetime_ms: Option<u64>, now_us: u64) -> bool {
         if let Call::Get { .. } = call {
-            return;
+            return true;
+        }
+        if self.0.len() == KEYS_MAX && !self.0.contains_key(call.key()) {
+            return lifetime_ms.is_none();
         }
         let earlier = self.0.get_mut(call.key()).into_iter().flatten();
         for write in earlier.filter(|write| write.is_answered) {
@@ -45,6 +51,7 @@ impl Expiries {
                 successor: None,
             });
         }
+        true
     }
 
     /// Takes note of an answer at `now_us`. Returns true if the key may have expired before it.
@@ -69,17 +76,16 @@ impl Expiries {
 pub(super) fn split_lifetime(name: &str, arguments: &[Bytes]) -> Option<(Vec<Bytes>, u64)> {
     let is_option =
         |word: &Bytes| word.eq_ignore_ascii_case(b"EX") || word.eq_ignore_ascii_case(b"PX");
-    let mut others = arguments.to_vec();
-    let (at, is_in_seconds) = match name {
-        "SETEX" | "PSETEX" if arguments.len() == 3 => (1, name == "SETEX"),
+    let (first, last, is_in_seconds) = match name {
+        "SETEX" | "PSETEX" if arguments.len() == 3 => (1, 1, name == "SETEX"),
         "SET" => {
             let at = 2 + arguments.iter().skip(2).position(is_option)?;
-            (at, others.remove(at).eq_ignore_ascii_case(b"EX"))
+            (at, at + 1, arguments[at].eq_ignore_ascii_case(b"EX"))
         }
         _ => return None,
     };
-    let number: u64 = str::from_utf8(others.get(at)?).ok()?.parse().ok()?;
-    others.remove(at);
+    let number: u64 = str::from_utf8(arguments.get(last)?).ok()?.parse().ok()?;
+    let others = [&arguments[..first], &arguments[last + 1..]].concat();
     let unit_ms = if is_in_seconds { 1_000 } else { 1 };
     Some((others, number.saturating_mul(unit_ms)))
 }
@@ -107,6 +113,19 @@ mod tests {
             let expected = expected.map(|(others, ms)| (words(others), ms));
             assert_eq!(split_lifetime(name, &words(rest)), expected, "{line}");
         }
+    }
+
+    #[test]
+    fn only_so_many_lifetimes_are_followed() {
+        let put = |number: usize| Call::Put {
+            key: number.to_string().into(),
+            value: Bytes::new(),
+        };
+        let mut expiries = Expiries::default();
+        assert!((0..KEYS_MAX).all(|number| expiries.begin(0, &put(number), Some(1), 0)));
+        assert!(!expiries.begin(0, &put(KEYS_MAX), Some(1), 0));
+        assert!(expiries.begin(0, &put(KEYS_MAX), None, 0));
+        assert!(expiries.begin(0, &put(0), Some(1), 0));
     }
 
     #[test]

@@ -209,7 +209,9 @@ impl RedisConnection {
         {
             let op = self.recording.invoke(self.client, &call);
             let now_us = self.recording.clock.now_us();
-            (self.recording.expiries.lock()).begin(op, &call, lifetime_ms, now_us);
+            if !(self.recording.expiries.lock()).begin(op, &call, lifetime_ms, now_us) {
+                (self.recording).skip_key(call.key(), "too many keys have a lifetime");
+            }
             return Some((op, call));
         }
         match (changed_keys(name, arguments), database) {

@@ -10,10 +10,7 @@ use bytes::Bytes;
 use sisyphus_checker::history::{Call, Outcome, Revision};
 
 use super::calls::{self, RecordedCall};
-use crate::proto::etcdserverpb::{
-    RequestOp, TxnRequest,
-    compare::{CompareResult, TargetUnion},
-};
+use crate::proto::etcdserverpb::{TxnRequest, compare::TargetUnion};
 
 /// The memory for known values, in bytes.
 const KNOWN_BYTES_MAX: usize = 64 << 20;
@@ -66,23 +63,15 @@ impl KnownValues {
 
     /// Returns the calls of a transaction; `None` if it is not of this kind.
     pub fn calls(&self, request: &TxnRequest) -> Option<Vec<RecordedCall>> {
-        let ([compare], [operation]) = (&request.compare[..], &request.success[..]) else {
-            return None;
-        };
+        let (compare, write) = calls::guarded_call(request)?;
         let Some(TargetUnion::ModRevision(revision @ 1..)) = compare.target_union else {
             return None;
         };
-        if compare.result != CompareResult::Equal as i32 || !compare.range_end.is_empty() {
-            return None;
-        }
-        let of_key = |operation: &RequestOp| {
-            let call = calls::call(operation.request.as_ref()?)?;
-            (*call.key() == compare.key).then_some(call)
-        };
-        let write = self.conditional(of_key(operation)?, revision.unsigned_abs())?;
+        let write = self.conditional(write, revision.unsigned_abs())?;
+        let is_get = |call: &Call| matches!(call, Call::Get { key } if *key == compare.key);
         let read = match &request.failure[..] {
             [] => None,
-            [read] => Some(of_key(read).filter(|call| matches!(call, Call::Get { .. }))?),
+            [read] => Some(calls::call(read.request.as_ref()?).filter(is_get)?),
             _ => return None,
         };
         let in_branch = |call, succeeded| RecordedCall {
