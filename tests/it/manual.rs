@@ -11,7 +11,7 @@
 
 use std::{fs, path::Path, process::Command};
 
-use crate::support::{Cluster, OF_THE_LOAD, free_addresses, needs};
+use crate::support::{TempDir, empty_dir, free_addresses, needs};
 
 /// The start of every script. `CLUSTER` has the members of `sisyphus dev`.
 const PRELUDE: &str = r#"
@@ -87,10 +87,11 @@ fn read_page(name: &str) -> String {
 
 /// Runs the commands of a page after a script.
 fn check(name: &str, before: &str) {
-    check_text(name, &read_page(name), before);
+    let dir = empty_dir(&format!("manual-{}", name.replace('/', "-")));
+    check_text(name, &read_page(name), before, &dir);
 }
 
-fn check_text(name: &str, page: &str, before: &str) {
+fn check_text(name: &str, page: &str, before: &str, dir: &Path) {
     let tools = [&needs::CURL, &needs::ETCDCTL, &needs::REDIS_CLI];
     if !tools.into_iter().all(|tool| needs::tool(tool).is_some()) {
         return;
@@ -115,15 +116,14 @@ fn check_text(name: &str, page: &str, before: &str) {
             "{{ {command}\n}} >>~/out-{number} || {{ echo 'command {number} failed' >&2; exit 1; }}\n"
         );
     }
-    let place = Cluster::reserve(&format!("manual-{}", name.replace('/', "-")), 0);
     let programs = Path::new(env!("CARGO_BIN_EXE_sicli")).parent().unwrap();
-    let errors = place.dir().join("errors");
+    let errors = dir.join("errors");
     let mut shell = Command::new("bash");
     shell
         .args(["-c", &with_free_ports(&script)])
         .env("PROGRAMS", programs);
     shell
-        .current_dir(place.dir())
+        .current_dir(dir)
         .stderr(fs::File::create(&errors).unwrap());
     let is_success = shell.status().unwrap().success();
     assert!(
@@ -132,7 +132,7 @@ fn check_text(name: &str, page: &str, before: &str) {
         fs::read_to_string(errors).unwrap()
     );
     for (number, (command, shown)) in commands.iter().enumerate() {
-        let output = fs::read(place.dir().join(format!("out-{number}"))).unwrap();
+        let output = fs::read(dir.join(format!("out-{number}"))).unwrap();
         let output = String::from_utf8_lossy(&output);
         let is_shown = without_numbers(&output).contains(&without_numbers(shown));
         assert!(
@@ -179,8 +179,7 @@ unset SISYPHUS_ENDPOINTS
 apt() { mkdir -p etc/sisyphus etc/default; }
 systemctl() { env $(cat etc/default/sisyphus) sisyphus serve --config etc/sisyphus/sisyphus.toml --limit election_ticks=16 >log 2>&1 & }
 enter() { mkdir db$1 && cp sisyphus.toml certs/{ca,server,server-key}.pem db$1 && cd db$1; }
-is_healthy() { sicli -w json cluster health >health.json; [ $? -lt 2 ] && ! grep -o '"kind":"[^"]*' health.json | grep -vE "$OF_THE_LOAD" >&2; }
-await_health() { for _ in {1..600}; do is_healthy && return; sleep 0.1; done; false; }
+await_health() { for _ in {1..600}; do sicli cluster health >health && return; sleep 0.1; done; cat health >&2; false; }
 export BACKUPS=$PWD/backups"#;
 
 #[test]
@@ -211,6 +210,5 @@ fn the_way_to_production_works() {
         assert!(page.contains(shown), "{name} has lost {shown}");
         page = page.replace(shown, local);
     }
-    let before = format!("OF_THE_LOAD='{}'{MACHINES}", OF_THE_LOAD.join("|"));
-    check_text(name, &page, &before);
+    check_text(name, &page, MACHINES, TempDir::never_slow().path());
 }

@@ -244,7 +244,7 @@ async fn the_console_follows_the_list_of_keys_and_shows_what_changed() {
 
 #[tokio::test]
 async fn the_console_shows_what_is_left_without_a_majority() {
-    let dir = TempDir::new();
+    let dir = TempDir::never_slow();
     let mut servers = three_nodes(&dir).await;
     let to = servers[0].addresses().client;
     put(to, "orders", "seven pending").await;
@@ -253,9 +253,7 @@ async fn the_console_shows_what_is_left_without_a_majority() {
         return;
     };
     // A node needs a majority to record that it has started.
-    page.wait_for("3 of 3 voters").await;
-    page.wait_until("document.getElementById('nodes').innerText.includes('leader')")
-        .await;
+    page.wait_for("Healthy · 3 of 3 voters").await;
     // A hidden page does not poll, so this one still counts on a leader when it reads the keys.
     page.evaluate("void Object.defineProperty(document, 'hidden', { value: true })")
         .await;

@@ -7,6 +7,7 @@ use super::{
     },
     start, write_through_all,
 };
+use crate::support::Cluster;
 
 /// Creates certificates for servers and clients that etcd accepts. `all.crt` has their authorities.
 const ACCEPTED: &str = r#"
@@ -173,7 +174,7 @@ openssl x509 -in policy.crt -outform der -out policy.der"#;
 #[tokio::test(flavor = "multi_thread")]
 async fn a_certificate_that_expires_soon_is_a_finding_until_it_is_renewed() {
     let script = "cp node.crt renewed.crt; issue node ca $HOST -days 1";
-    let Some(mut cluster) = prepared("expiring", 1, script) else {
+    let Some(mut cluster) = prepared("expiring", 1, script).map(Cluster::never_slow) else {
         return;
     };
     let (code, text) = sicli(&cluster, "doctor --certificates node.crt");
@@ -185,7 +186,7 @@ async fn a_certificate_that_expires_soon_is_a_finding_until_it_is_renewed() {
     let dir = cluster.dir();
     std::fs::rename(dir.join("renewed.crt"), dir.join("node.crt")).unwrap();
     let began = std::time::Instant::now();
-    while !crate::support::is_healthy(&sicli(&cluster, &format!("-w json {health}")).1) {
+    while sicli(&cluster, health).0 != 0 {
         assert!(began.elapsed() < crate::support::PATIENCE);
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     }

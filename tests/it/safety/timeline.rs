@@ -7,7 +7,7 @@ use std::{fs, process::Command};
 use serde_json::{Value, json};
 
 use super::{CHEAP_HASHES, Caller, eventually, sicli};
-use crate::support::{Cluster, introduced, is_healthy};
+use crate::support::{Cluster, introduced};
 
 /// Returns the events that one node lists.
 fn events(cluster: &Cluster, at: usize) -> Vec<Value> {
@@ -82,10 +82,12 @@ async fn events_are_listed_once_and_outlast_a_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_does_not_take_its_own_pause_for_the_silence_of_others() {
-    let cluster = Cluster::start("events-pause", 3);
+    let mut cluster = Cluster::reserve("events-pause", 3).never_slow();
+    (0..3).for_each(|at| cluster.restart(at));
     introduced(&cluster).await;
     eventually("all hear each other", async || {
-        is_healthy(&sicli(&cluster, 2, "-w json cluster health").1)
+        let (is_healthy, text) = sicli(&cluster, 2, "cluster health");
+        is_healthy && !text.contains("unknown")
     })
     .await;
     let before = events(&cluster, 0).len();

@@ -31,7 +31,7 @@ pub use self::{
     members::introduced,
     ports::{free_addresses, free_offset},
     shared::{TempDir, empty_dir, remove_after_test},
-    status::{OF_THE_LOAD, is_healthy},
+    status::OF_THE_LOAD,
 };
 
 /// Timeout of every step; long enough for a loaded machine.
@@ -48,6 +48,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub struct Cluster {
     nodes: Vec<Node>,
     dir: PathBuf,
+    /// The place of the data directories, if they are not in `dir`.
+    data: Option<TempDir>,
     /// The way in which nodes start from now on.
     pub launch: Launch,
     /// The addresses of the first nodes for Redis clients.
@@ -128,6 +130,7 @@ impl Cluster {
         Cluster {
             nodes: nodes.collect(),
             dir,
+            data: None,
             launch: Launch::default(),
             redis: Vec::new(),
         }
@@ -136,6 +139,12 @@ impl Cluster {
     /// Lets the nodes serve Redis clients from their next start on.
     pub fn serving_redis(mut self) -> Cluster {
         self.redis = free_addresses(self.nodes.len());
+        self
+    }
+
+    /// Gives nodes that have not started yet [a disk that is never slow](TempDir::never_slow).
+    pub fn never_slow(mut self) -> Cluster {
+        self.data = Some(TempDir::never_slow());
         self
     }
 
@@ -151,7 +160,8 @@ impl Cluster {
 
     /// Data directory of a node.
     pub fn data_dir(&self, at: usize) -> PathBuf {
-        self.dir.join(format!("data-{}", self.nodes[at].id))
+        let place = self.data.as_ref().map_or(self.dir(), TempDir::path);
+        place.join(format!("data-{}", self.nodes[at].id))
     }
 
     /// Client addresses of all nodes.

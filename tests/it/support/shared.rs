@@ -11,6 +11,9 @@ use sisyphus::env::free_bytes;
 /// The free space that a test with servers needs: their reserve, below which they refuse puts, and room for its data.
 const FREE_BYTES_MIN: u64 = 2 << 30;
 
+/// The file system in memory that Linux has.
+const MEMORY: &str = "/dev/shm";
+
 /// Returns an empty directory for the servers of a test.
 pub fn empty_dir(name: &str) -> PathBuf {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
@@ -39,6 +42,18 @@ impl TempDir {
         let dir = tempfile::TempDir::with_prefix_in("temp-", env!("CARGO_TARGET_TMPDIR")).unwrap();
         require_free_space(dir.path());
         TempDir(dir.keep())
+    }
+
+    /// Creates one for servers that must be healthy. A shared disk can be slow, which is a finding for minutes. So this is in
+    /// memory, if the machine has room there.
+    pub fn never_slow() -> Self {
+        match free_bytes(Path::new(MEMORY)) {
+            Ok(bytes) if bytes >= FREE_BYTES_MIN => {
+                let dir = tempfile::TempDir::with_prefix_in("sisyphus-test-", MEMORY);
+                TempDir(dir.unwrap().keep())
+            }
+            _ => TempDir::new(),
+        }
     }
 
     pub fn path(&self) -> &Path {

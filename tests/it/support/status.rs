@@ -2,7 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
 use sisyphus::{client::Connections, env::Clock, rpc::proto::etcdserverpb::StatusResponse};
 
 use super::{Cluster, PATIENCE, POLL_INTERVAL};
@@ -64,11 +63,4 @@ impl Cluster {
             Clock::system().sleep(POLL_INTERVAL).await;
         }
     }
-}
-
-/// Returns true if the JSON of `sicli cluster health` has no other findings than [those of the load](OF_THE_LOAD).
-pub fn is_healthy(report: &str) -> bool {
-    let report: Value = serde_json::from_str(report).unwrap_or_default();
-    let is_of_load = |finding: &Value| OF_THE_LOAD.iter().any(|kind| finding["kind"] == *kind);
-    (report["findings"].as_array()).is_some_and(|findings| findings.iter().all(is_of_load))
 }
