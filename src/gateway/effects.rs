@@ -7,7 +7,9 @@ use bytes::Bytes;
 use futures_util::future::try_join_all;
 
 use super::{
-    Consistency, Gateway, RequestContext, SHARD, admission::AdmittedRequest, prefixes::KeyAccess,
+    Consistency, Gateway, RequestContext, SHARD,
+    admission::{AdmittedRequest, read_for_client},
+    prefixes::KeyAccess,
     validate,
 };
 use crate::{
@@ -174,7 +176,6 @@ impl Gateway {
         admit: &mut (dyn FnMut(usize) -> bool + Send),
     ) -> Result<KeysAtRevision, RequestError> {
         let reader = self.reader_for(consistency, context).await?;
-        self.await_work().await?;
         let mut read_bytes = 0;
         let mut admit = |bytes| {
             read_bytes = bytes;
@@ -182,8 +183,8 @@ impl Gateway {
         };
         let result = {
             let read = pin!(reader.read_keys_within(keys, &mut admit));
-            self.await_needed(&reader, |map| map.owners(keys), context, read)
-                .await?
+            let read = self.await_needed(&reader, |map| map.owners(keys), context, read);
+            read_for_client(pin!(read)).await?
         };
         if let Some(request) = AdmittedRequest::current() {
             request.account().count_result(read_bytes);

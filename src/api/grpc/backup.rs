@@ -20,8 +20,9 @@ use crate::{
     backup::{OWN_FORMAT, piece_bytes},
     env::{
         rare,
-        task::{OwnedSemaphorePermit, Receiver, Sender, channel, spawn, timeout, yield_now},
+        task::{OwnedSemaphorePermit, Receiver, Sender, channel, timeout, yield_now},
     },
+    gateway::admission::spawn_for_client,
     gateway::with_snapshot_remedy,
     machine::{Caller, Snapshot},
     migration::{ExportError, ScratchSpace, SortingExport},
@@ -81,7 +82,7 @@ impl BackupFormat {
         let (name, own) = OWN_FORMAT;
         let is_own = request.get(name).is_some_and(|format| format == own);
         let etcd = self.etcd.clone().filter(|_| !is_own);
-        spawn(async move {
+        spawn_for_client(async move {
             // The error has its own place in the queue, because a stream that just ends would count as complete.
             if let Some(status) = backup.run(snapshot, etcd).await {
                 end.send(Err(status));

@@ -9,7 +9,8 @@ use tonic::{
 use super::{Frontend, errors, frontend::client_timeout};
 use crate::{
     api::etcd::{key_value, not_done, signed},
-    env::task::{Sender, channel, select, sleep, spawn, watch},
+    env::task::{Sender, channel, select, sleep, watch},
+    gateway::admission::spawn_for_client,
     gateway::{QueuePlace, RequestContext},
     machine::{Caller, Compare, KeyRange, Op, Relation, Target, Txn},
     proto::{
@@ -237,7 +238,7 @@ impl Election for ConcurrencyService {
                 .interruption(request.metadata(), true, self.stopping.clone());
         let (service, name) = (self.clone(), request.into_inner().name);
         let (responses, stream) = channel(1);
-        spawn(async move {
+        spawn_for_client(async move {
             select! {
                 biased;
                 status = interruption => drop(responses.send(Err(status)).await),

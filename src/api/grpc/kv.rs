@@ -15,7 +15,7 @@ use crate::{
     },
     env::{
         rare,
-        task::{Sender, channel, spawn, yield_now},
+        task::{Sender, channel, yield_now},
     },
     gateway::{Consistency, RangePages, RequestContext, WriteReply, admission::AdmittedRequest},
     machine::{RangeEnd, Txn},
@@ -197,9 +197,7 @@ impl Kv for KvService {
             return Err(errors::of_invalid_request(unsupported));
         }
         let (parts, stream) = channel(1);
-        spawn(AdmittedRequest::inherit(
-            self.clone().send_range(read, context, parts),
-        ));
+        AdmittedRequest::spawn(self.clone().send_range(read, context, parts));
         Ok(Response::new(ReceiverStream::new(stream)))
     }
 

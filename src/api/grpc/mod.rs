@@ -26,7 +26,6 @@ mod maintenance;
 mod response_memory;
 mod watch;
 mod watch_events;
-mod watch_pace;
 mod watch_session;
 
 pub use auth::AuthService;
@@ -39,5 +38,4 @@ pub use lease::LeaseService;
 pub use maintenance::MaintenanceService;
 pub use response_memory::ResponseMemory;
 pub use watch::WatchService;
-pub use watch_pace::WatchStreams;
-pub use watch_session::WatchSession;
+pub use watch_session::{WatchSession, WatchStreams};

@@ -11,8 +11,9 @@ use super::{
 use crate::{
     env::{
         rare,
-        task::{channel, spawn, watch},
+        task::{channel, watch},
     },
+    gateway::admission::spawn_for_client,
     proto::etcdserverpb::{WatchRequest, WatchResponse, watch_server::Watch},
 };
 
@@ -25,18 +26,13 @@ const REQUESTS_AHEAD: usize = 16;
 /// Implementation of etcd's Watch service.
 pub struct WatchService {
     frontend: Frontend,
-    streams: WatchStreams,
     stopping: watch::Receiver<bool>,
 }
 
 impl WatchService {
     /// Creates the service. Its streams end when `stopping` becomes true.
     pub fn new(frontend: Frontend, stopping: watch::Receiver<bool>) -> Self {
-        WatchService {
-            frontend,
-            streams: WatchStreams::default(),
-            stopping,
-        }
+        WatchService { frontend, stopping }
     }
 }
 
@@ -60,17 +56,17 @@ impl Watch for WatchService {
             context.caller,
             requires_leader,
             responses.clone(),
-            self.streams.clone(),
+            WatchStreams::default(),
             self.stopping.clone(),
         )?
         .with_credentials(credentials(&request))
         .with_memory(request.extensions().get().cloned());
         let mut requests = request.into_inner();
         let (sender, received) = channel(rare::bound("requests of a stream", REQUESTS_AHEAD, 1));
-        spawn(session.run(received));
+        spawn_for_client(session.run(received));
         // The stream of responses ends with the session.
         let responses = responses.downgrade();
-        spawn(async move {
+        spawn_for_client(async move {
             loop {
                 match requests.message().await {
                     Ok(Some(request)) => {

@@ -19,10 +19,10 @@ use std::{collections::BTreeMap, pin::pin, sync::Arc};
 use tonic::Status;
 
 use self::admission::StreamAdmission;
-use super::{Frontend, ResponseMemory, errors, watch_events::page_bytes, watch_pace::WatchStreams};
+use super::{Frontend, ResponseMemory, errors, watch_events::page_bytes};
 use crate::{
     api::{auth::Credentials, etcd, etcd::WatchRange},
-    env::task::{Receiver, Sender, select, sleep, watch},
+    env::task::{Receiver, Sender, select, sleep, watch, yield_now},
     gateway::admission::{AdmittedRequest, Charge},
     machine::{AuthError, Caller, KeyRange, QueryError, Reader, Refusal, WatchSet},
     node::RequestError,
@@ -35,6 +35,10 @@ use crate::{
 /// The id in responses that concern no single watch.
 const NO_WATCH: i64 = -1;
 
+/// An argument of [`WatchSession::new`] without effect: streams take turns as all other work of clients does.
+#[derive(Clone, Debug, Default)]
+pub struct WatchStreams(());
+
 /// The watches of one stream.
 pub struct WatchSession {
     frontend: Frontend,
@@ -46,7 +50,6 @@ pub struct WatchSession {
     next_id: i64,
     /// The places of the watches in the history.
     cursors: WatchSet,
-    streams: WatchStreams,
     requires_leader: bool,
     responses: Sender<Result<WatchResponse, Status>>,
     memory: Option<Arc<dyn ResponseMemory>>,
@@ -78,7 +81,7 @@ impl WatchSession {
         caller: Caller,
         requires_leader: bool,
         responses: Sender<Result<WatchResponse, Status>>,
-        streams: WatchStreams,
+        _: WatchStreams,
         stopping: watch::Receiver<bool>,
     ) -> Result<WatchSession, Status> {
         if requires_leader && frontend.gateway.is_system_leader_absent() {
@@ -100,7 +103,6 @@ impl WatchSession {
             credentials: None,
             watches: BTreeMap::new(),
             next_id: 0,
-            streams,
             requires_leader,
             responses,
             memory: None,
@@ -167,7 +169,8 @@ impl WatchSession {
                 }
                 is_ready = self.cursors.ready(), if has_machine => {
                     has_machine = is_ready;
-                    self.streams.next_turn().await;
+                    // The stream collects the events of the other tasks that are ready.
+                    yield_now().await;
                     self.cursors.begin_round();
                     self.deliver().await
                 }
@@ -268,10 +271,7 @@ impl WatchSession {
         while let Some((id, page)) = self.cursors.next_page() {
             match page {
                 Ok(page) => {
-                    let _memory = match &self.admitted {
-                        Some(admitted) => admitted.take_page(&page).await,
-                        None => None,
-                    };
+                    let _memory = self.admitted.as_ref().and_then(|it| it.take_page(&page));
                     self.send_page(id, page).await?;
                 }
                 Err(error) => self.end_watch_for(id, error).await?,
@@ -306,7 +306,7 @@ impl WatchSession {
         let revision = self.cursors.begin_round();
         self.deliver().await?;
         while self.cursors.repeat_round().await {
-            self.streams.next_turn().await;
+            yield_now().await;
             self.deliver().await?;
         }
         if !self.watches.keys().all(|id| self.cursors.is_synced(*id)) {

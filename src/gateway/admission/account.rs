@@ -12,8 +12,11 @@ use std::{
 use parking_lot::Mutex;
 
 use super::{
-    ClientAdmission, ConnectionBudget, WorkClass, fair_queue::FairShare, load::LoadCounts,
-    overloaded, turns::SMALL_STEP_BYTES,
+    ClientAdmission, ConnectionBudget, WorkClass,
+    client_task::RecentWork,
+    fair_queue::{FairShare, NO_USER},
+    load::LoadCounts,
+    overloaded,
 };
 use crate::{
     env::{rare, task::Notify},
@@ -22,12 +25,6 @@ use crate::{
 
 /// The memory of a connection without requests, in bytes.
 const CONNECTION_BYTES: usize = 32 << 10;
-
-/// The work of the smallest request, as the number of bytes that take as long to read and send.
-pub(super) const REQUEST_WORK: usize = 8 << 10;
-
-/// The expected result of a connection's first read, in bytes. Clients that arrive together may all ask for lists.
-const FIRST_RESULT_BYTES: usize = 4 * SMALL_STEP_BYTES;
 
 /// The kinds of memory that a connection holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,10 +63,7 @@ pub struct ClientAccount {
     held: [AtomicUsize; MemoryKind::StrangerStreams as usize + 1],
     /// The number of times that its client has taken output.
     progress: AtomicU64,
-    /// The work since its last turn.
-    recent_work: AtomicUsize,
-    /// The size of the result of its last read.
-    result_bytes: AtomicUsize,
+    pub(super) work: RecentWork,
     pub(super) counts: LoadCounts,
     /// True once it was told to close. Its memory returns a little later.
     is_closing: AtomicBool,
@@ -87,6 +81,7 @@ impl ClientAdmission {
     /// Opens the account of a connection from this address.
     pub fn connect(&self, address: IpAddr) -> Arc<ClientAccount> {
         let share = Arc::<FairShare>::default();
+        share.set_user(NO_USER, || self.0.accounts.user(NO_USER));
         let mut table = self.0.accounts.0.lock();
         table.count += 1;
         let account = Arc::new(ClientAccount {
@@ -97,8 +92,7 @@ impl ClientAdmission {
             share,
             held: Default::default(),
             progress: AtomicU64::new(0),
-            recent_work: AtomicUsize::new(0),
-            result_bytes: AtomicUsize::new(FIRST_RESULT_BYTES),
+            work: RecentWork::default(),
             counts: LoadCounts::default(),
             is_closing: AtomicBool::new(false),
             close: Notify::new(),
@@ -149,28 +143,20 @@ impl ClientAccount {
         (self.share).set_user(name, || self.admission.0.accounts.user(name));
     }
 
-    /// Counts work, as the number of bytes that take as long to read and send.
-    pub fn count_work(&self, bytes: usize) {
-        self.admission.0.turns.count(bytes);
-        self.recent_work.fetch_add(bytes, Relaxed);
-        self.counts.work.fetch_add(bytes as u64, Relaxed);
-    }
-
-    /// Counts the result of a read, also if it is dropped. The next one is expected to be as large.
+    /// Counts the result of a read, also if it is dropped.
     pub(crate) fn count_result(&self, bytes: usize) {
-        self.result_bytes.store(bytes, Relaxed);
-        self.count_work(bytes);
+        self.work.count(bytes);
     }
 
-    /// Returns the expected size of the result of its next read, in bytes.
-    pub(super) fn result_bytes(&self) -> usize {
-        self.result_bytes.load(Relaxed)
+    /// Counts a command or a page of events of this size, which is no [request](Self::begin) with an end of its own.
+    pub fn count_step(&self, bytes: usize) {
+        self.work.count(bytes);
+        self.work.end();
     }
 
-    /// Counts a request with its least work.
-    pub fn count_request(&self, work_bytes: usize) {
+    /// Counts a request for the report of the load.
+    pub fn count_request(&self) {
         self.counts.requests.fetch_add(1, Relaxed);
-        self.count_work(work_bytes);
     }
 
     /// Counts a request that is refused because of the load.
@@ -185,37 +171,6 @@ impl ClientAccount {
         overloaded(reason)
     }
 
-    /// Returns true if it may work without a [turn](Self::turn).
-    pub fn may_work(&self) -> bool {
-        let is_free = self.admission.0.turns.is_free();
-        if is_free {
-            self.recent_work.store(0, Relaxed);
-        }
-        is_free
-    }
-
-    /// Waits until it may work. It is expected to do as much as it did last, and at least `bytes`.
-    pub async fn turn(&self, bytes: usize) {
-        rare::probe("a client waited for its turn");
-        let turns = &self.admission.0.turns;
-        let recent_bytes = self.recent_work.swap(0, Relaxed);
-        let expected_bytes = recent_bytes.max(bytes).max(REQUEST_WORK);
-        turns.wait(&self.share, expected_bytes).await;
-    }
-
-    /// Waits for its turn if it needs one, and counts work of a known size.
-    pub async fn begin_work(&self, bytes: usize) {
-        self.await_turn(bytes).await;
-        self.count_work(bytes);
-    }
-
-    /// Waits for its turn if it needs one.
-    pub(super) async fn await_turn(&self, expected_bytes: usize) {
-        if !self.may_work() {
-            Box::pin(self.turn(expected_bytes)).await;
-        }
-    }
-
     /// Charges output that its client has not read yet.
     pub fn charge_output(self: &Arc<Self>, bytes: usize) -> Charge {
         self.charge(MemoryKind::Output, bytes)
@@ -224,6 +179,10 @@ impl ClientAccount {
     /// Waits until the connection has to close.
     pub async fn closed(&self) {
         self.close.notified().await;
+    }
+
+    pub(super) fn is_closing(&self) -> bool {
+        self.is_closing.load(Relaxed)
     }
 
     /// Tells the connection to close. False if it was told before.

@@ -142,9 +142,9 @@ impl Backstop {
             Reverse((it.largest_bytes().saturating_sub(share), it.number))
         });
         for account in accounts {
-            if self.close(&account, "the node is near its memory budget") {
-                bytes = bytes.saturating_sub(account.all_bytes());
-            }
+            // One that was closed earlier counts again, or calm ones would follow it while its memory returns.
+            self.close(&account, "the node is near its memory budget");
+            bytes = bytes.saturating_sub(account.all_bytes());
             if bytes == 0 {
                 return;
             }
@@ -171,10 +171,10 @@ impl Backstop {
         }
     }
 
-    /// Closes a connection. False if that is closing already.
-    fn close(&self, account: &ClientAccount, reason: &str) -> bool {
+    /// Closes a connection, unless that is closing already.
+    fn close(&self, account: &ClientAccount, reason: &str) {
         if !account.close() {
-            return false;
+            return;
         }
         rare::probe("a connection was closed for its memory");
         self.admission.count_closed();
@@ -182,6 +182,5 @@ impl Backstop {
             let (address, kib) = (account.address, account.all_bytes() >> 10);
             tracing::warn!(%address, "closed a connection that held {kib} KiB: {reason}{suppressed}");
         }
-        true
     }
 }

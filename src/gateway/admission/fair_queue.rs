@@ -1,7 +1,11 @@
-//! The order in which clients are served: self-clocked fair queueing (Golestani, 1994).
+//! The order in which clients are served: weighted fair queueing.
 //!
-//! A queue has a virtual time. A waiter's *finish* is that time, or the finish of its connection's last waiter if that is later, plus
-//! its cost. The lowest finish is served first, and becomes the time. The cost counts once for each connection of the same user.
+//! A queue has a virtual time. A waiter's *start* is that time, or the finish of its connection's last waiter if that is later. Its
+//! *finish* is later by its cost, which counts once for each connection of the same user. Connections without a user count as those of one.
+//! The lowest finish is served first.
+//!
+//! The time advances as if all waiters were served together. If it jumped to the finish of the one that is served, a cheap newcomer
+//! would queue behind all costly waiters that came together with that one.
 
 use std::{
     collections::BTreeMap,
@@ -13,11 +17,17 @@ use std::{
 
 use parking_lot::Mutex;
 
+/// The name under which the connections without a user share a part.
+pub(super) const NO_USER: &str = "";
+
 /// The queues in which a connection can wait. Each has a time of its own.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum QueueKind {
-    SmallSteps,
-    LargeSteps,
+    UrgentTurns,
+    SmallTurns,
+    ReadingTurns,
+    LargeTurns,
+    NewTurns,
     Throttle,
     Writes,
     Messages,
@@ -36,8 +46,14 @@ pub(crate) struct FairShare {
     user: Mutex<Option<Arc<str>>>,
 }
 
-/// The place of a waiter: its finish, and its number among all waiters.
-pub(super) type WaiterPlace = (u64, u64);
+/// The place of a waiter. Places are ordered as they are served.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct WaiterPlace {
+    finish: u64,
+    /// Its number among all waiters.
+    number: u64,
+    start: u64,
+}
 
 /// The waiters for a resource.
 #[derive(Debug)]
@@ -53,7 +69,10 @@ pub(super) struct FairQueue<T> {
 impl FairShare {
     /// Returns the name of its user.
     pub(super) fn user(&self) -> Option<String> {
-        self.user.lock().as_deref().map(str::to_owned)
+        let user = self.user.lock();
+        user.as_deref()
+            .filter(|name| *name != NO_USER)
+            .map(str::to_owned)
     }
 
     /// Records its user. `shared` returns the one copy of a name.
@@ -64,7 +83,7 @@ impl FairShare {
         }
     }
 
-    /// Returns the number of its user's connections; 1 without a user.
+    /// Returns the number of its user's connections; 1 for the node's own work.
     fn siblings(&self) -> u64 {
         let user = self.user.lock();
         user.as_ref()
@@ -93,20 +112,55 @@ impl<T> FairQueue<T> {
 
     /// Returns the place of a new waiter of a connection.
     pub fn place(&mut self, share: &FairShare, cost: usize) -> WaiterPlace {
+        self.place_with_credit(share, cost, 0)
+    }
+
+    /// Does the same. A connection that has waited here before, and has since used less than its part, may make up for `credit`.
+    pub fn place_with_credit(
+        &mut self,
+        share: &FairShare,
+        cost: usize,
+        credit: usize,
+    ) -> WaiterPlace {
         if self.waiters.is_empty() {
             // Earlier contention is forgotten.
             self.now = self.latest;
         }
-        let last = &share.finishes[self.kind as usize];
-        let finish = self.now.max(last.load(Relaxed)) + cost as u64 * share.siblings();
+        let (last, siblings) = (&share.finishes[self.kind as usize], share.siblings());
+        let start = match last.load(Relaxed) {
+            0 => self.now,
+            last => last.max(self.now.saturating_sub(credit as u64 * siblings)),
+        };
+        let finish = start.saturating_add(cost as u64 * siblings);
         last.store(finish, Relaxed);
         self.latest = self.latest.max(finish);
         self.count += 1;
-        (finish, self.count)
+        WaiterPlace {
+            finish,
+            number: self.count,
+            start,
+        }
+    }
+
+    /// Moves a place to the front, unless its connection is ahead of its part by more than `debt`. Its next waiters make up for that.
+    pub fn prefer(&self, place: &mut WaiterPlace, share: &FairShare, debt: usize) {
+        if place.start.saturating_sub(self.now) / share.siblings() <= debt as u64 {
+            (place.start, place.finish) = (0, 0);
+        }
     }
 
     pub fn insert(&mut self, place: WaiterPlace, waiter: T) {
         self.waiters.insert(place, waiter);
+    }
+
+    pub fn contains(&self, place: WaiterPlace) -> bool {
+        self.waiters.contains_key(&place)
+    }
+
+    /// Returns the waiter that is served last.
+    pub fn last(&self) -> Option<(WaiterPlace, &T)> {
+        let (place, waiter) = self.waiters.last_key_value()?;
+        Some((*place, waiter))
     }
 
     pub fn remove(&mut self, place: WaiterPlace) -> Option<T> {
@@ -115,9 +169,15 @@ impl<T> FairQueue<T> {
 
     /// Takes the first waiter, if it can be served.
     pub fn pop_if(&mut self, can_be_served: impl FnOnce(&T) -> bool) -> Option<T> {
+        let count = self.waiters.len() as u64;
         let first = self.waiters.first_entry();
-        let ((finish, _), waiter) = first.filter(|it| can_be_served(it.get()))?.remove_entry();
-        self.now = self.now.max(finish);
+        let (place, waiter) = first.filter(|it| can_be_served(it.get()))?.remove_entry();
+        let step = (place.finish - place.start).div_ceil(count);
+        self.now = self.now.max(
+            self.now
+                .saturating_add(step)
+                .clamp(place.start, place.finish),
+        );
         Some(waiter)
     }
 }

@@ -65,8 +65,8 @@ pub struct ClientLoad {
     pub requests: u64,
     /// Those of them that were refused.
     pub refused: u64,
-    /// Its work in bytes: those that it has sent and read, and up to 8 KiB for each request.
-    pub work: u64,
+    /// The time for which it has kept the node's threads busy, in nanoseconds.
+    pub busy_ns: u64,
     /// Its open connections.
     pub connections: u64,
     /// The memory that they hold beside large messages, in bytes.
@@ -78,7 +78,7 @@ pub struct ClientLoad {
 pub(super) struct LoadCounts {
     pub requests: AtomicU64,
     pub refusals: AtomicU64,
-    pub work: AtomicU64,
+    pub busy_ns: AtomicU64,
 }
 
 /// The counts of a node.
@@ -115,15 +115,15 @@ impl LoadTable {
         });
         sum.requests += load.requests;
         sum.refused += load.refused;
-        sum.work += load.work;
+        sum.busy_ns += load.busy_ns;
         sum.connections += load.connections;
         sum.held_bytes += load.held_bytes;
     }
 
-    /// Returns so many loads, by their work and their memory together.
+    /// Returns so many loads, by their time and their memory together: a byte takes about a nanosecond to send.
     fn busiest(self, count: usize) -> Vec<ClientLoad> {
         let mut loads = Vec::from_iter(self.0.into_values());
-        loads.sort_by_key(|it| std::cmp::Reverse(it.work + it.held_bytes));
+        loads.sort_by_key(|it| std::cmp::Reverse((it.busy_ns + it.held_bytes, it.requests)));
         loads.truncate(count);
         loads
     }
@@ -156,10 +156,10 @@ impl LoadWindows {
         let load = ClientLoad {
             requests: account.counts.requests.swap(0, Relaxed),
             refused: account.counts.refusals.swap(0, Relaxed),
-            work: account.counts.work.swap(0, Relaxed),
+            busy_ns: account.counts.busy_ns.swap(0, Relaxed),
             ..ClientLoad::default()
         };
-        if load.work + load.refused > 0 {
+        if load.requests + load.busy_ns + load.refused > 0 {
             self.windows.lock()[1].add(account, &load);
         }
     }

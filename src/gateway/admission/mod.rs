@@ -5,13 +5,13 @@
 //!
 //! | resource | rule | module |
 //! |---|---|---|
-//! | the thread | after a few milliseconds of clients' work all other tasks run, among them Raft | `turns` |
+//! | the thread | after a millisecond of clients' tasks all other tasks run, among them Raft | `turns`, `client_task` |
 //! | memory for large messages | a request waits for it before it is received, and a read before it keeps its result (`reads`) | `budget` |
 //! | memory for all else: connections, streams, watches, small messages | while it is short, a connection above its share is refused | `allowance` |
 //!
-//! All waits have one order (`fair_queue`): users get equal parts, and so do the connections of a user. Cheap work goes first, and
-//! none starves. So single keys pass lists, and a client that asks little passes those that ask much. Small messages never wait for
-//! memory. Probes, renewals and administration have a larger share.
+//! All waits have one order (`fair_queue`): users get equal parts, and so do the connections of a user. Small requests wait apart from
+//! large ones, and none starves. So single keys pass lists, and a client that asks little passes those that ask much. Small messages
+//! never wait for memory. Probes, renewals and administration have a larger share.
 //!
 //! The amounts are estimates. The `backstop` measures what the process really uses, and lowers the allowance by that. Near the budget it
 //! shrinks the cache, slows large reads, and closes the connections that hold most. `load` tells operators who causes it.
@@ -23,7 +23,7 @@
 //!
 //! # Choices
 //! * The number of executing requests has no limit. Nearly all of them wait for Raft, whose batches are better the more there are.
-//! * Work is counted in bytes, not in time. A request then reads no clock, and turns also occur in the simulation, where CPU time is free.
+//! * Each poll waits for a turn, not each request. One commit or one change wakes thousands of tasks that were admitted long before.
 //! * A task knows the request that it works for, instead of passing it on: [`RequestContext`](crate::RequestContext) is frozen. Work
 //!   without a request is the node's own, and is not limited.
 
@@ -31,6 +31,7 @@ mod account;
 mod allowance;
 mod backstop;
 mod budget;
+mod client_task;
 mod fair_queue;
 mod load;
 mod pool;
@@ -50,6 +51,7 @@ pub use self::{
     allowance::WorkClass,
     backstop::ProcessMemory,
     budget::{ConnectionBudget, MemoryBudget, UNCOUNTED_BYTES, UsedMemory},
+    client_task::{ClientTask, spawn_for_client},
     load::{ClientLoad, LoadFacts, LoadReport},
     reads::NO_MEMORY,
     request::AdmittedRequest,
@@ -57,7 +59,7 @@ pub use self::{
 pub(crate) use self::{
     fair_queue::QueueKind,
     pool::{FairPool, Grant},
-    reads::{page_bytes, results_bytes},
+    reads::{page_bytes, read_for_client, results_bytes},
 };
 use crate::{
     env::{Clock, task::Semaphore},

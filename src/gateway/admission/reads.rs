@@ -1,11 +1,11 @@
 //! The admission of reads, whose size is known only afterwards.
 //!
-//! A read executes in its turn. If its result is large and there is no memory for it, the result is dropped, the read waits for that
-//! much memory, and executes again. While others wait, a read that was large before waits first.
+//! If a result is large and there is no memory for it, the result is dropped, the read waits for that much memory, and executes again.
+//! While others wait, a read that was large before waits first.
 
 use std::{
     hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
-    pin::pin,
+    pin::{Pin, pin},
     sync::atomic::{AtomicU64, Ordering::Relaxed},
     time::Duration,
 };
@@ -100,7 +100,8 @@ impl ClientAccount {
             let _alone = node.pause.acquire().await;
             sleep(THROTTLE_TIME).await;
         }
-        let mut read = pin!(read);
+        let read = pin!(read);
+        let mut read = pin!(self.work.read(read));
         if let Ok(result) = timeout(THROTTLE_TIME, &mut read).await {
             return result;
         }
@@ -150,8 +151,8 @@ impl AdmittedRequest {
 }
 
 impl Gateway {
-    /// Executes a read in the turn of its client, and reserves the memory of its result, which takes `bytes_of`. It may be executed
-    /// twice, less often if it has a `query`. Errors: there is no memory for it by its deadline.
+    /// Executes a read, and reserves the memory of its result, which takes `bytes_of`. It may be executed twice, less often if it has
+    /// a `query`. Errors: there is no memory for it by its deadline.
     pub(crate) async fn read_admitted<T, F: Future<Output = Result<T, RequestError>>>(
         &self,
         query: Option<&Query>,
@@ -167,8 +168,7 @@ impl Gateway {
                 let refuse = |_| request.account().refuse(NO_MEMORY);
                 reserved.await.map_err(refuse)?;
             }
-            self.await_work().await?;
-            let found = read().await?;
+            let found = read_for_client(pin!(read())).await?;
             let Some(request) = &request else {
                 return Ok(found);
             };
@@ -183,19 +183,19 @@ impl Gateway {
             needed = Some(bytes);
         }
     }
+}
 
-    /// Waits for the turn of the present request to read. Errors: memory is short, and its client does not read its earlier responses.
-    pub(crate) async fn await_work(&self) -> Result<(), RequestError> {
-        let Some(request) = AdmittedRequest::current() else {
-            return Ok(());
-        };
-        let account = request.account();
-        let expected_bytes = account.result_bytes();
-        account.await_turn(expected_bytes).await;
-        // Its result is counted only at its end, and further reads would begin meanwhile.
-        self.admission.0.turns.count(expected_bytes);
-        account.check_share(MemoryKind::Output, 0, || WorkClass::Usual)
-    }
+/// Executes a read for the present request, if there is one. Errors: also if memory is short, and its client does not read its earlier
+/// responses.
+pub(crate) async fn read_for_client<T>(
+    read: Pin<&mut impl Future<Output = Result<T, RequestError>>>,
+) -> Result<T, RequestError> {
+    let Some(request) = AdmittedRequest::current() else {
+        return read.await;
+    };
+    let account = request.account();
+    account.check_share(MemoryKind::Output, 0, || WorkClass::Usual)?;
+    account.work.read(read).await
 }
 
 /// The reason why a read is refused whose response has no memory.

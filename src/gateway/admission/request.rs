@@ -8,8 +8,8 @@ use std::sync::{
 use parking_lot::Mutex;
 
 use super::{
-    Charge, ClientAccount, UNCOUNTED_BYTES, UsedMemory, WorkClass,
-    account::{MemoryKind, REQUEST_WORK},
+    Charge, ClientAccount, UNCOUNTED_BYTES, UsedMemory, WorkClass, account::MemoryKind,
+    spawn_for_client,
 };
 use crate::{env::task::task_local, node::RequestError};
 
@@ -46,15 +46,17 @@ impl ClientAccount {
     /// Begins a request. Errors: memory is short, and the connection has its share of it.
     pub fn begin(
         self: &Arc<Self>,
-        class: impl FnOnce() -> WorkClass,
+        class: impl Fn() -> WorkClass,
     ) -> Result<Arc<AdmittedRequest>, RequestError> {
-        self.count_request(REQUEST_WORK);
+        self.count_request();
+        self.work.begin(&class);
         self.check_share(MemoryKind::Requests, 0, class)?;
         Ok(Arc::new(self.request(REQUEST_BYTES)))
     }
 
     /// Returns one request that stands for all of a connection that executes them one by one, and reserves their memory by itself.
     pub fn begin_all(self: &Arc<Self>) -> Arc<AdmittedRequest> {
+        self.work.begin(|| WorkClass::Usual);
         let request = self.request(0);
         request.forgo_reservations();
         Arc::new(request)
@@ -83,9 +85,9 @@ impl AdmittedRequest {
         CURRENT.scope(Some(self), work)
     }
 
-    /// Does work in another task for the present request, if there is one.
-    pub fn inherit<F: Future>(work: F) -> impl Future<Output = F::Output> {
-        CURRENT.scope(AdmittedRequest::current(), work)
+    /// Continues the present request, if there is one, in a new task.
+    pub fn spawn(work: impl Future<Output: Send> + Send + 'static) {
+        spawn_for_client(CURRENT.scope(AdmittedRequest::current(), work));
     }
 
     /// Returns the account of its connection.
@@ -100,7 +102,6 @@ impl AdmittedRequest {
             WorkClass::Urgent | WorkClass::Usual => MemoryKind::Streams,
         };
         self.account.check_share(kind, 0, || class)?;
-        self.account.count_work(STREAM_BYTES);
         self.stream
             .get_or_init(|| self.account.charge(kind, STREAM_BYTES));
         self.own.clear();
@@ -110,7 +111,7 @@ impl AdmittedRequest {
 
     /// Charges a watch with keys of this size. Errors: as for a request.
     pub fn begin_watch(&self, key_bytes: usize) -> Result<Charge, RequestError> {
-        self.account.count_request(REQUEST_WORK);
+        self.account.count_request();
         let own_bytes = self.stream.get().map_or(0, Charge::bytes);
         (self.account).check_share(MemoryKind::Streams, own_bytes, || WorkClass::Usual)?;
         Ok(self
@@ -121,6 +122,7 @@ impl AdmittedRequest {
     /// Charges a message of this length that is about to arrive, of which `window_bytes` may come before it has memory in the
     /// budget. Errors: as for a request; or memory is short, and the message is large.
     pub fn receive(&self, length: usize, window_bytes: usize) -> Result<(), RequestError> {
+        self.account.work.count(length);
         // A small one is also decoded, and copied into the log.
         let bytes = (3 * length).min(window_bytes);
         if length > UNCOUNTED_BYTES && self.account.admission.0.allowance.is_short() {
@@ -152,5 +154,11 @@ impl AdmittedRequest {
         self.account.budget().overdraw(&mut reserved, bytes);
         reserved.shrink(bytes);
         Some(reserved)
+    }
+}
+
+impl Drop for AdmittedRequest {
+    fn drop(&mut self) {
+        self.account.work.end();
     }
 }

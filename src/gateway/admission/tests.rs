@@ -2,13 +2,18 @@ use std::{
     net::{IpAddr, Ipv4Addr},
     pin::Pin,
     sync::Arc,
+    time::Duration,
 };
 
 use futures_util::FutureExt;
 use parking_lot::Mutex;
 
-use super::{backstop::Backstop, fair_queue::FairShare, *};
-use crate::env::task::{Tasks, block_on, yield_now};
+use super::{
+    backstop::Backstop,
+    fair_queue::{FairQueue, FairShare},
+    *,
+};
+use crate::env::task::{Tasks, block_on, now, yield_now};
 
 const MIB: usize = 1 << 20;
 const BUDGET: u64 = 256 << 20;
@@ -88,7 +93,8 @@ fn near_the_budget_the_connections_that_hold_most_are_closed() {
     backstop.observe(BUDGET * 9 / 10, 1);
     let closed = accounts.each_ref().map(|(_, account)| is_closed(account));
     assert_eq!(closed, [false, true, false, false]);
-    assert_eq!(admission.load().closed, 1);
+    backstop.observe(BUDGET * 9 / 10, 100_000);
+    assert_eq!(admission.load().closed, 1, "while its memory returns");
 }
 
 #[test]
@@ -164,6 +170,65 @@ fn connections_take_turns_and_so_do_users() {
 }
 
 #[test]
+fn a_calm_user_passes_the_connections_of_another_that_came_together() {
+    let (admission, _backstop) = guarded();
+    let mut queue = FairQueue::new(QueueKind::SmallTurns);
+    let accounts = Vec::from_iter((0..=100).map(|host| connect(&admission, host)));
+    let (calm, greedy) = accounts.split_first().unwrap();
+    greedy.iter().for_each(|it| it.set_user("greedy"));
+    let ask = |queue: &mut FairQueue<u64>, account: &ClientAccount| {
+        let place = queue.place(&account.share, 1_000);
+        queue.insert(place, account.number);
+    };
+    greedy.iter().for_each(|it| ask(&mut queue, it));
+    for _ in 0..50 {
+        assert_ne!(queue.pop_if(|_| true), Some(calm.number));
+        ask(&mut queue, calm);
+        assert_eq!(queue.pop_if(|_| true), Some(calm.number));
+    }
+}
+
+#[test]
+fn a_connection_that_has_asked_little_passes_the_busy_ones_a_few_times() {
+    let (admission, _backstop) = guarded();
+    let mut queue = FairQueue::new(QueueKind::SmallTurns);
+    let accounts = Vec::from_iter((0..=100).map(|host| connect(&admission, host)));
+    let ask = |queue: &mut FairQueue<usize>, at: usize| {
+        let place = queue.place_with_credit(&accounts[at].share, 10, 50);
+        queue.insert(place, at);
+    };
+    (0..=100).for_each(|at| ask(&mut queue, at));
+    for _ in 0..1_000 {
+        if let Some(busy @ 1..) = queue.pop_if(|_| true) {
+            ask(&mut queue, busy);
+        }
+    }
+    let passes = |_: &usize| {
+        ask(&mut queue, 0);
+        queue.pop_if(|_| true) == Some(0)
+    };
+    let count = (0..100).take_while(passes).count();
+    assert!((4..=6).contains(&count), "{count}");
+}
+
+#[test]
+fn new_connections_starve_no_costly_waiter() {
+    let mut queue = FairQueue::new(QueueKind::Messages);
+    let ask = |queue: &mut FairQueue<usize>, cost| {
+        let place = queue.place(&FairShare::default(), cost);
+        queue.insert(place, cost);
+    };
+    [10_000, 100, 100]
+        .into_iter()
+        .for_each(|cost| ask(&mut queue, cost));
+    let is_served = |_| {
+        ask(&mut queue, 100);
+        queue.pop_if(|_| true) == Some(10_000)
+    };
+    assert!((0..1_000).any(is_served));
+}
+
+#[test]
 fn a_waiter_that_gives_up_is_no_longer_in_the_way() {
     let pool = FairPool::new(10, QueueKind::Writes);
     let share = FairShare::default();
@@ -176,52 +241,90 @@ fn a_waiter_that_gives_up_is_no_longer_in_the_way() {
     assert_eq!((pool.used(), pool.waiting()), (5, 0));
 }
 
+/// Starts a task of a connection whose only poll takes some time, and then counts itself as `done`.
+fn spawn_work(tasks: &mut Tasks, account: &Arc<ClientAccount>, done: &Arc<Mutex<usize>>) {
+    let done = done.clone();
+    tasks.spawn(account.clone().task(async move {
+        let began = now();
+        while now() - began < Duration::from_micros(300) {}
+        *done.lock() += 1;
+    }));
+}
+
+/// Returns a connection that has made one request of this class and size.
+fn known(admission: &ClientAdmission, class: WorkClass, bytes: usize) -> Arc<ClientAccount> {
+    let account = connect(admission, 1);
+    account.begin(|| class).unwrap().receive(bytes, 0).unwrap();
+    account
+}
+
 #[test]
 fn other_tasks_and_calm_clients_run_between_the_slices_of_a_burst() {
     block_on(async {
         let (admission, _backstop) = guarded();
-        let (greedy, calm) = (connect(&admission, 1), connect(&admission, 2));
-        let done = Arc::new(Mutex::new(0));
-        let mut burst = Tasks::default();
-        for _ in 0..500 {
-            let (greedy, done) = (greedy.clone(), done.clone());
-            burst.spawn(async move {
-                greedy.begin_work(0).await;
-                greedy.count_work(MIB);
-                *done.lock() += 1;
-            });
-        }
+        let [greedy, calm] = [(); 2].map(|()| known(&admission, WorkClass::Usual, 0));
+        let (done, mut burst) = (Arc::default(), Tasks::default());
+        (0..500).for_each(|_| spawn_work(&mut burst, &greedy, &done));
         while admission.load().waiting < 400 {
             yield_now().await;
         }
-        calm.turn(0).await;
-        assert!(*done.lock() < 50, "{done:?}");
+        calm.task(async {}).await;
+        assert!(*done.lock() < 100, "{done:?}");
         burst.join().await;
         assert_eq!((*done.lock(), admission.load().waiting), (500, 0));
     });
 }
 
 #[test]
-fn small_steps_pass_the_large_ones_of_many_connections_and_starve_none() {
+fn each_class_passes_the_many_connections_of_another_and_starves_none() {
+    use WorkClass::{Urgent, Usual};
+    let kinds = [
+        None,
+        Some((Usual, MIB)),
+        Some((Usual, 0)),
+        Some((Urgent, 0)),
+    ];
+    let pairs = kinds
+        .iter()
+        .flat_map(|many| kinds.iter().map(move |one| (many, one)));
+    for (many, one) in pairs.filter(|(many, one)| many != one) {
+        block_on(async {
+            let (admission, _backstop) = guarded();
+            let open = |kind: &Option<_>| match *kind {
+                Some((class, bytes)) => known(&admission, class, bytes),
+                None => connect(&admission, 1),
+            };
+            let (done, mut burst) = (Arc::default(), Tasks::default());
+            (0..300).for_each(|_| spawn_work(&mut burst, &open(many), &done));
+            while admission.load().waiting < 200 {
+                yield_now().await;
+            }
+            let calm = open(one);
+            for _ in 0..10 {
+                calm.clone().task(async {}).await;
+            }
+            assert!(*done.lock() < 200, "{many:?} {one:?}: {done:?}");
+            burst.join().await;
+        });
+    }
+}
+
+#[test]
+fn the_turns_go_on_when_any_waiters_are_cancelled() {
     block_on(async {
         let (admission, _backstop) = guarded();
-        let done = Arc::new(Mutex::new(0));
-        let mut burst = Tasks::default();
-        for _ in 0..200 {
-            let (greedy, done) = (connect(&admission, 1), done.clone());
-            burst.spawn(async move {
-                greedy.begin_work(MIB).await;
-                *done.lock() += 1;
-            });
-        }
-        while *done.lock() < 10 {
+        let (account, done) = (connect(&admission, 1), Arc::default());
+        let mut groups = Vec::from_iter((0..100).map(|_| Tasks::default()));
+        groups
+            .iter_mut()
+            .for_each(|it| spawn_work(it, &account, &done));
+        let first = groups.remove(50);
+        // The last waiter is the opener.
+        while groups.pop().is_some() {
             yield_now().await;
         }
-        let calm = connect(&admission, 2);
-        for _ in 0..10 {
-            calm.begin_work(100).await;
-        }
-        assert!((11..50).contains(&*done.lock()), "{done:?}");
-        burst.join().await;
+        first.join().await;
+        account.task(async {}).await;
+        assert_eq!(admission.load().waiting, 0);
     });
 }

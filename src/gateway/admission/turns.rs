@@ -1,196 +1,313 @@
-//! The turns of clients on the thread that also runs Raft.
+//! The turns of clients on a thread that also runs Raft.
 //!
-//! Clients' work is counted. Once it fills a *slice*, further work waits until all other tasks have run. Each such pass then admits
-//! one slice of the waiters. Nobody sleeps: on an idle node the passes follow each other at once.
+//! Each poll of a client's task is timed. Once they fill a *slice*, further ones wait until all other tasks have run. Each such *pass*
+//! then grants one slice. Nobody sleeps: on an idle node the passes follow each other at once.
 //!
-//! Small and large steps wait apart, and get equal parts. A single key then waits for one list, however many clients ask for lists.
+//! The [classes](TurnClass) that have waiters get equal parts of a slice. Within a class users take turns, and so do the connections of
+//! a user. A connection that takes less than its part saves a few turns, so that a calm client's request does not queue anew for
+//! each of its polls.
 //!
-//! The counts are rough, and machines differ. So the slice shrinks while passes take long, and grows again when they are short.
-//! A list is read over many passes, so few large steps begin while those are long: they would add up.
+//! Those turns are counted, not timed. The polls of a calm client take longest: its caches are cold, and waking it can cost the thread
+//! its core.
+//!
+//! One of the waiters, the *opener*, yields and then opens the next pass. A task for that could move to another thread.
 
 use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
-    },
-    time::Duration,
+    pin::pin,
+    sync::atomic::{AtomicUsize, Ordering::Relaxed},
+    task::{Context, Poll, Waker},
 };
 
 use parking_lot::Mutex;
 
-use super::fair_queue::{FairQueue, FairShare, QueueKind};
-use crate::env::{
-    rare,
-    task::{now, oneshot, spawn, yield_now},
-};
+use super::fair_queue::{FairQueue, FairShare, QueueKind, WaiterPlace};
+use crate::env::{rare, task::yield_now};
 
-/// The work of the largest slice, as the number of bytes that take as long to read and send.
-const SLICE_BYTES_MAX: usize = 1 << 20;
+/// The time that clients get in a pass, in nanoseconds.
+const SLICE_NS: usize = 1_000_000;
 
-/// The work of the smallest slice: four requests.
-const SLICE_BYTES_MIN: usize = 32 << 10;
+/// The least time that a poll counts, in nanoseconds. So turns also occur in the simulation, where work takes no time.
+const POLL_NS_MIN: usize = 2_000;
 
-/// The work of the largest small step.
-pub(super) const SMALL_STEP_BYTES: usize = 32 << 10;
+/// The number of slices that clients may take before the first of them waits. A burst is cheaper without turns.
+const BURST_SLICES: i64 = 2;
 
-/// The duration of a pass above which the slice shrinks. Below half of it, the slice grows.
-const PASS_TIME: Duration = Duration::from_millis(2);
+/// The most slices that a class makes up for after a long poll.
+const DEBT_SLICES_MAX: i64 = 4;
 
-/// The most long passes in a row that begin no large step.
-const PASSES_WITHOUT_LARGE_MAX: usize = 7;
+/// The number of polls over which their mean time is taken.
+const MEAN_POLLS: i64 = 8;
 
-/// The turns of a node. Clones share them.
-#[derive(Clone)]
-pub(super) struct Turns(Arc<TurnState>);
+/// The cost of a poll in a queue.
+const POLL_COST: usize = 16;
 
-struct TurnState {
-    /// The work since the last pass.
-    work: AtomicUsize,
-    /// The work of a slice.
-    slice: AtomicUsize,
-    /// True while a task admits waiters. It changes under the lock of the queue.
-    is_contended: AtomicBool,
-    queue: Mutex<TurnQueue>,
+/// The cost of a poll of a request's own task. The polls of its connection have read it, and will answer it.
+const REQUEST_POLL_COST: usize = POLL_COST / 4;
+
+/// The cost that a connection can save.
+const SAVED_COST: usize = 16 * POLL_COST;
+
+/// The number of threads that have turns of their own. Further ones share them.
+const THREADS_MAX: usize = 64;
+
+/// The kinds of connections that share a slice, in the order in which they run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum TurnClass {
+    /// It has only sent probes, renewals and requests of administrators.
+    Urgent,
+    /// Its last request was small.
+    Small,
+    /// It is in the middle of a read. That may hold the turn of a scan, for which other reads wait.
+    Reading,
+    /// Its last request or result was large.
+    Large,
+    /// No request has ended yet. Clients that arrive together may all ask for lists.
+    New,
 }
 
-/// The expected work of a waiter, and the signal of its turn.
-type TurnWaiter = (usize, oneshot::Sender<()>);
+/// The queue of each class.
+const QUEUES: [QueueKind; 5] = [
+    QueueKind::UrgentTurns,
+    QueueKind::SmallTurns,
+    QueueKind::ReadingTurns,
+    QueueKind::LargeTurns,
+    QueueKind::NewTurns,
+];
 
-/// The waiters for a turn.
-struct TurnQueue {
-    small: FairQueue<TurnWaiter>,
-    large: FairQueue<TurnWaiter>,
-    /// The work that small steps may do before the next large one.
-    small_bytes: usize,
+/// The turns of all threads of a node.
+pub(super) struct Turns(Box<[Mutex<ThreadTurns>]>);
+
+/// The place of a task among the turns. It stays valid from the first wait until the poll.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Ticket {
+    thread: usize,
+    class: TurnClass,
+    place: WaiterPlace,
 }
 
-impl TurnQueue {
-    fn len(&self) -> usize {
-        self.small.len() + self.large.len()
-    }
-
-    /// Returns the queue of a step with so much work.
-    fn of(&mut self, bytes: usize) -> &mut FairQueue<TurnWaiter> {
-        match bytes <= SMALL_STEP_BYTES {
-            true => &mut self.small,
-            false => &mut self.large,
-        }
-    }
-
-    /// Takes the next waiter; a small one unless the pass `admits_large` ones.
-    fn pop(&mut self, admits_large: bool) -> Option<TurnWaiter> {
-        let is_due = self.small_bytes > 0 || self.large.is_empty() || !admits_large;
-        if let Some(waiter) = self.small.pop_if(|_| is_due) {
-            self.small_bytes = self.small_bytes.saturating_sub(waiter.0);
-            return Some(waiter);
-        }
-        let waiter = self.large.pop_if(|_| admits_large)?;
-        self.small_bytes = waiter.0;
-        Some(waiter)
-    }
+/// The purpose of a poll.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PollKind {
+    /// The first of a request's own task. It comes before other connections read more, because its bytes are not charged until then.
+    NewRequest,
+    /// A later one.
+    Request,
+    /// One of a connection that was closed for its memory, which returns when its tasks have ended.
+    Closing,
+    /// Any other.
+    Usual,
 }
 
-fn slice_bytes_max() -> usize {
-    rare::bound("the work of a pass", SLICE_BYTES_MAX, SLICE_BYTES_MIN)
+/// A task that asks for a turn.
+pub(super) struct TurnRequest<'a> {
+    pub share: &'a FairShare,
+    pub class: TurnClass,
+    pub kind: PollKind,
+}
+
+/// The right to one poll, which is [counted](Turns::count) afterwards.
+pub(super) struct PollTurn {
+    thread: usize,
+    /// `None` if it needed no wait.
+    class: Option<TurnClass>,
+}
+
+struct ThreadTurns {
+    /// The time of all polls since the last pass, in nanoseconds.
+    used_ns: i64,
+    classes: [ClassTurns; QUEUES.len()],
+    /// The opener, and true if it has yielded. There is one as long as a task waits.
+    opener: Option<(Ticket, bool)>,
+}
+
+struct ClassTurns {
+    /// The waiters. One that has a ticket and is not here was granted its turn.
+    queue: FairQueue<Waker>,
+    /// The time that is left of its part of the slice, in nanoseconds.
+    credit_ns: i64,
+    /// The mean time of its polls, in nanoseconds.
+    mean_ns: i64,
+}
+
+fn slice_ns() -> i64 {
+    rare::bound("the slice of clients", SLICE_NS, POLL_NS_MIN) as i64
+}
+
+/// Returns the index of the calling thread's turns. They are all alike, so no result depends on it.
+fn this_thread() -> usize {
+    static THREADS: AtomicUsize = AtomicUsize::new(0);
+    thread_local!(static INDEX: usize = THREADS.fetch_add(1, Relaxed) % THREADS_MAX);
+    INDEX.with(|index| *index)
 }
 
 impl Default for Turns {
     fn default() -> Self {
-        Turns(Arc::new(TurnState {
-            work: AtomicUsize::new(0),
-            slice: AtomicUsize::new(slice_bytes_max()),
-            is_contended: AtomicBool::new(false),
-            queue: Mutex::new(TurnQueue {
-                small: FairQueue::new(QueueKind::SmallSteps),
-                large: FairQueue::new(QueueKind::LargeSteps),
-                small_bytes: 0,
-            }),
-        }))
+        let class = |kind| ClassTurns {
+            queue: FairQueue::new(kind),
+            credit_ns: 0,
+            mean_ns: POLL_NS_MIN as i64,
+        };
+        let thread = |_| {
+            Mutex::new(ThreadTurns {
+                used_ns: 0,
+                classes: QUEUES.map(class),
+                opener: None,
+            })
+        };
+        Turns((0..THREADS_MAX).map(thread).collect())
     }
 }
 
 impl Turns {
-    /// Counts work.
-    pub fn count(&self, bytes: usize) {
-        self.0.work.fetch_add(bytes, Relaxed);
-    }
-
-    /// Returns true if work may begin without a wait.
-    pub fn is_free(&self) -> bool {
-        !self.0.is_contended.load(Relaxed) && self.0.work.load(Relaxed) < self.slice_bytes()
-    }
-
     /// Returns the number of waiters.
     pub fn waiting(&self) -> usize {
-        self.0.queue.lock().len()
-    }
-
-    /// Waits for a turn of about so much work. May be cancelled.
-    pub async fn wait(&self, share: &FairShare, expected_bytes: usize) {
-        let mut place = None;
-        loop {
-            let (sender, turn) = oneshot::channel();
-            let is_first = {
-                let mut queues = self.0.queue.lock();
-                let queue = queues.of(expected_bytes);
-                let place = *place.get_or_insert_with(|| queue.place(share, expected_bytes));
-                queue.insert(place, (expected_bytes, sender));
-                !self.0.is_contended.swap(true, Relaxed)
-            };
-            if is_first {
-                spawn(self.clone().admit_waiters());
-            }
-            // The sender is dropped only with the runtime.
-            let _ = turn.await;
-            // The work of those in front of it may have been far more than expected.
-            if self.0.work.load(Relaxed) < 2 * self.slice_bytes() {
-                return;
-            }
-        }
-    }
-
-    fn slice_bytes(&self) -> usize {
-        self.0.slice.load(Relaxed)
-    }
-
-    /// Returns the size of the slice after a pass of this duration.
-    fn adapt_slice(&self, pass: Duration) -> usize {
-        let bytes = match self.slice_bytes() {
-            bytes if pass > PASS_TIME => bytes / 2,
-            bytes if pass < PASS_TIME / 2 => bytes + bytes / 4,
-            bytes => bytes,
+        let of_thread = |thread: &Mutex<ThreadTurns>| -> usize {
+            thread.lock().classes.iter().map(|it| it.queue.len()).sum()
         };
-        let bytes = bytes.clamp(SLICE_BYTES_MIN, slice_bytes_max());
-        self.0.slice.store(bytes, Relaxed);
-        bytes
+        self.0.iter().map(of_thread).sum()
     }
 
-    /// Admits a slice of waiters in each pass, until none is left.
-    async fn admit_waiters(self) {
-        let mut passes_without_large = 0;
-        loop {
-            let began = now();
-            yield_now().await;
-            let pass = now() - began;
-            let slice_bytes = self.adapt_slice(pass);
-            let admits_large =
-                pass <= PASS_TIME || passes_without_large == PASSES_WITHOUT_LARGE_MAX;
-            passes_without_large = if admits_large {
-                0
-            } else {
-                passes_without_large + 1
-            };
-            self.0.work.store(0, Relaxed);
-            let mut queue = self.0.queue.lock();
-            let mut admitted = 0;
-            while admitted < slice_bytes
-                && let Some((bytes, turn)) = queue.pop(admits_large)
-            {
-                admitted += turn.send(()).map_or(0, |()| bytes);
+    /// Waits for the turn of a task of a connection. A task that ends with a `ticket` must [return](Self::leave) it.
+    pub fn poll_turn(
+        &self,
+        ticket: &mut Option<Ticket>,
+        request: &TurnRequest<'_>,
+        cx: &mut Context<'_>,
+    ) -> Poll<PollTurn> {
+        let thread = ticket.map_or_else(this_thread, |it| it.thread);
+        let mut turns = self.0[thread].lock();
+        let mut woken = Vec::new();
+        let own = match *ticket {
+            None if turns.opener.is_none() && turns.used_ns < BURST_SLICES * slice_ns() => {
+                return Poll::Ready(PollTurn {
+                    thread,
+                    class: None,
+                });
             }
-            if queue.len() == 0 {
-                return self.0.is_contended.store(false, Relaxed);
+            None => {
+                rare::probe("a client waited for its turn");
+                let place = turns.enqueue(request, cx.waker());
+                Ticket {
+                    thread,
+                    class: request.class,
+                    place,
+                }
+            }
+            Some(own) => own,
+        };
+        if turns.opener == Some((own, true)) {
+            turns.open_pass(&mut woken);
+        }
+        let is_due = turns.is_due(own, cx.waker());
+        *ticket = (!is_due).then_some(own);
+        let must_yield = !is_due && turns.opener.is_none_or(|(opener, _)| opener == own);
+        if must_yield {
+            turns.opener = Some((own, true));
+        } else if turns.opener.is_some_and(|(opener, _)| opener == own) {
+            woken.extend(turns.replace_opener(thread));
+        }
+        drop(turns);
+        woken.into_iter().for_each(Waker::wake);
+        if is_due {
+            let class = Some(own.class);
+            return Poll::Ready(PollTurn { thread, class });
+        }
+        if thread != this_thread() {
+            // It has moved, and asks again where it is now.
+            *ticket = None;
+            self.leave(own);
+            cx.waker().wake_by_ref();
+        } else if must_yield {
+            // The runtime wakes the task when it has polled the sockets.
+            let _ = pin!(yield_now()).poll(cx);
+        }
+        Poll::Pending
+    }
+
+    /// Counts the time of a poll, in nanoseconds.
+    pub fn count(&self, turn: PollTurn, ns: u64) {
+        let ns = ns.max(POLL_NS_MIN as u64) as i64;
+        let mut turns = self.0[turn.thread].lock();
+        turns.used_ns += ns;
+        if let Some(class) = turn.class {
+            let class = &mut turns.classes[class as usize];
+            class.credit_ns = (class.credit_ns - ns).max(-DEBT_SLICES_MAX * slice_ns());
+            class.mean_ns += (ns - class.mean_ns) / MEAN_POLLS;
+        }
+    }
+
+    /// Takes back the ticket of a task that ends.
+    pub fn leave(&self, ticket: Ticket) {
+        let mut turns = self.0[ticket.thread].lock();
+        let _own = turns.queue(ticket).remove(ticket.place);
+        let is_opener = turns.opener.is_some_and(|(opener, _)| opener == ticket);
+        let next = is_opener.then(|| turns.replace_opener(ticket.thread));
+        drop(turns);
+        next.into_iter().flatten().for_each(Waker::wake);
+    }
+}
+
+impl ThreadTurns {
+    fn queue(&mut self, ticket: Ticket) -> &mut FairQueue<Waker> {
+        &mut self.classes[ticket.class as usize].queue
+    }
+
+    fn enqueue(&mut self, request: &TurnRequest<'_>, waker: &Waker) -> WaiterPlace {
+        let (cost, debt_max) = match request.kind {
+            PollKind::NewRequest => (REQUEST_POLL_COST, Some(2 * POLL_COST)),
+            PollKind::Request => (REQUEST_POLL_COST, None),
+            PollKind::Closing => (0, Some(usize::MAX)),
+            PollKind::Usual => (POLL_COST, None),
+        };
+        let queue = &mut self.classes[request.class as usize].queue;
+        let mut place = queue.place_with_credit(request.share, cost, SAVED_COST);
+        if let Some(debt) = debt_max {
+            queue.prefer(&mut place, request.share, debt);
+        }
+        queue.insert(place, waker.clone());
+        place
+    }
+
+    /// Divides a slice among the classes with waiters, and grants as many turns as are expected to fill it.
+    fn open_pass(&mut self, granted: &mut Vec<Waker>) {
+        self.used_ns = 0;
+        let waiting = self.classes.iter().filter(|it| !it.queue.is_empty());
+        let part_ns = (slice_ns() / waiting.count().max(1) as i64).max(1);
+        for class in &mut self.classes {
+            class.credit_ns = class.credit_ns.min(0) + part_ns;
+            let mut left_ns = class.credit_ns;
+            while let Some(waiter) = class.queue.pop_if(|_| left_ns > 0) {
+                left_ns -= class.mean_ns;
+                granted.push(waiter);
             }
         }
+    }
+
+    /// Returns true if a task was granted its turn, and those before it have left time for it. Otherwise it waits on, in its place.
+    fn is_due(&mut self, ticket: Ticket, waker: &Waker) -> bool {
+        let class = &mut self.classes[ticket.class as usize];
+        let is_due = class.credit_ns > 0 && !class.queue.contains(ticket.place);
+        if !is_due {
+            class.queue.insert(ticket.place, waker.clone());
+        }
+        is_due
+    }
+
+    /// Makes a waiter that stays long the opener, and returns its waker; `None` if nobody waits.
+    fn replace_opener(&mut self, thread: usize) -> Option<Waker> {
+        use TurnClass::{Large, New, Reading, Small, Urgent};
+        let last = [New, Large, Small, Reading, Urgent]
+            .into_iter()
+            .find_map(|class| {
+                let (place, waker) = self.classes[class as usize].queue.last()?;
+                let ticket = Ticket {
+                    thread,
+                    class,
+                    place,
+                };
+                Some((ticket, waker.clone()))
+            });
+        self.opener = last.as_ref().map(|(ticket, _)| (*ticket, false));
+        last.map(|(_, waker)| waker)
     }
 }

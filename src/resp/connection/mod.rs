@@ -32,9 +32,6 @@ use crate::{
     unit::{PreparedCall, WorkUnit},
 };
 
-/// The work of the smallest command, as the number of bytes that take as long to read and send.
-const COMMAND_WORK: usize = 1 << 10;
-
 /// The size of a command beside its largest value, and the size of one before a login that is required, in bytes.
 const COMMAND_OVERHEAD: usize = 1 << 20;
 const ANONYMOUS_BYTES_MAX: usize = 16 << 10;
@@ -214,7 +211,8 @@ impl RespConnection {
         output: &mut RespOutput,
     ) {
         if let Some(request) = AdmittedRequest::current() {
-            request.account().count_request(COMMAND_WORK);
+            request.account().count_request();
+            request.account().count_step(0);
         }
         let us = self.server.clock.now_us() - began_us;
         let operation = spec.map_or("other", CommandSpec::operation);

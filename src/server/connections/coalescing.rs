@@ -5,6 +5,8 @@
 //! other one, or until the poll of the connection's task ends. Nothing waits for a timer.
 //!
 //! Other flushes are not put off: their errors tell the library that a client has gone, before it executes its requests.
+//!
+//! The library also reads all requests that have arrived, and makes a task of each. So one poll reads only for a short time.
 
 use std::{
     future::poll_fn,
@@ -12,11 +14,17 @@ use std::{
     pin::{Pin, pin},
     sync::Arc,
     task::{Context, Poll, ready},
+    time::Duration,
 };
 
 use bytes::{Buf, BytesMut};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use crate::env::task::{Instant, now};
+
+/// The time after its first read at which a poll reads no more.
+const READING_TIME: Duration = Duration::from_micros(500);
 
 /// The most bytes that wait. A write that would exceed it is sent at once, behind them and without a copy.
 const WAITING_BYTES_MAX: usize = 64 << 10;
@@ -30,6 +38,8 @@ struct CoalescedStream<S> {
     waiting: BytesMut,
     /// True from a write of several parts, which is a header and its data, until the next write or flush.
     is_behind_data: bool,
+    /// The time of the first read of the present poll.
+    first_read: Option<Instant>,
 }
 
 impl<S> Clone for Coalescing<S> {
@@ -44,6 +54,7 @@ impl<S: AsyncWrite + Unpin> Coalescing<S> {
             stream,
             waiting: BytesMut::new(),
             is_behind_data: false,
+            first_read: None,
         })))
     }
 
@@ -53,7 +64,9 @@ impl<S: AsyncWrite + Unpin> Coalescing<S> {
         let mut task = pin!(task);
         poll_fn(|cx| {
             let polled = task.as_mut().poll(cx);
-            match self.0.lock().poll_send(cx) {
+            let mut shared = self.0.lock();
+            shared.first_read = None;
+            match shared.poll_send(cx) {
                 Poll::Ready(Err(_)) => Poll::Ready(()),
                 _ => polled,
             }
@@ -98,7 +111,12 @@ impl<S: AsyncRead + Unpin> AsyncRead for Coalescing<S> {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0.lock().stream).poll_read(cx, buffer)
+        let (mut shared, now) = (self.0.lock(), now());
+        if now - *shared.first_read.get_or_insert(now) > READING_TIME {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        Pin::new(&mut shared.stream).poll_read(cx, buffer)
     }
 }
 

@@ -46,7 +46,7 @@ impl ServerPort {
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
-        let protocol = self.protocol();
+        let protocol = self.protocol(StreamExecutor(connection.account.clone()));
         let (port, state) = (self.clone(), connection.clone());
         let requests = service_fn(move |request| port.execute(request, &state));
         let stream = Coalescing::new(stream);
@@ -125,8 +125,8 @@ impl ServerPort {
         }
     }
 
-    fn protocol(&self) -> Builder<StreamExecutor> {
-        let mut builder = Builder::new(StreamExecutor);
+    fn protocol(&self, executor: StreamExecutor) -> Builder<StreamExecutor> {
+        let mut builder = Builder::new(executor);
         // Without the header `date`: its library panics if the system's clock is before 1970.
         builder
             .http1()

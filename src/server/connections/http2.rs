@@ -4,12 +4,14 @@
 //! Its defaults are for browsers. Those below are beyond the reach of a client that keeps to flow control, also after
 //! a pause of the server. None is switched off, because each bounds the memory of a connection.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use hyper::rt::Executor;
 use hyper_util::{rt::TokioTimer, server::conn::auto::Builder};
 
-use crate::{env::task::spawn, framing::PREFIX_BYTES, peers::KEEP_ALIVE};
+use crate::{
+    env::task::spawn, framing::PREFIX_BYTES, gateway::admission::ClientAccount, peers::KEEP_ALIVE,
+};
 
 /// Maximum number of concurrent requests per connection.
 const STREAMS_MAX: u32 = 4_096;
@@ -96,12 +98,12 @@ impl Http2Settings {
     }
 }
 
-/// Starts the task of a stream, which stays on the thread of its connection.
-#[derive(Clone, Copy)]
-pub(super) struct StreamExecutor;
+/// Starts the task of a stream, which has the thread and the turns of its connection.
+#[derive(Clone)]
+pub(super) struct StreamExecutor(pub Arc<ClientAccount>);
 
 impl<F: Future<Output = ()> + Send + 'static> Executor<F> for StreamExecutor {
     fn execute(&self, stream: F) {
-        spawn(stream);
+        spawn(self.0.clone().request_task(stream));
     }
 }

@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | open files | a number of connections; if all are taken, the one that is idle for longest is closed | `files`, `slots` |
 //! | frames and streams of HTTP/2 | limits that only a flood reaches | `http2` |
-//! | the thread, and all memory | an account in the node's [admission](crate::gateway::admission) | `paced`, `reservation` |
+//! | the thread, and all memory | an account in the node's [admission](crate::gateway::admission) | here, `http2`, `reservation` |
 //! | memory for a whole list, or all events of a revision | as much as fits into `--memory`; one at a time above the share of a connection | `oversized` |
 //! | output that waits for the socket | 64 KiB | `coalescing` |
 //! | time of a handshake, of headers, of a request's body | timeouts | here, `http`, `request_body` |
@@ -30,7 +30,6 @@ mod http2;
 mod limits;
 mod memory_guard;
 mod oversized;
-mod paced;
 mod request_body;
 mod reservation;
 mod resp;
@@ -68,7 +67,6 @@ pub use self::{
 };
 use self::{
     oversized::OversizedResponses,
-    paced::Paced,
     reservation::Reservations,
     slots::{Activity, ConnectionSlot},
     unread::UnreadResponses,
@@ -95,12 +93,6 @@ const SILENCE_AT_STOP: Duration = Duration::from_secs(1);
 
 /// The pause after a connection could not be accepted, for example because the process has too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-
-/// The work of a new connection, as the number of bytes that take as long to read and send.
-const SETUP_WORK: usize = 24 << 10;
-
-/// The work of a new connection with its handshake, in the same unit.
-const HANDSHAKE_WORK: usize = 512 << 10;
 
 /// The execution of a request. It is boxed, because spawning the task of a request copies its future seven times.
 pub(super) type PendingResponse = Pin<Box<dyn Future<Output = Response<Body>> + Send>>;
@@ -278,7 +270,7 @@ impl<H: PortProtocol> ServerPort<H> {
             () = account.closed() => {}
             // It is idle and another one waits for its slot, or its client does not read.
             () = slot.activity.closed() => {}
-            () = self.negotiate(stream, remote, &slot.activity, &account, stopping) => {}
+            () = account.clone().task(self.negotiate(stream, remote, &slot.activity, &account, stopping)) => {}
         }
         // Only now that the socket is closed.
         drop(slot);
@@ -321,10 +313,6 @@ impl<H: PortProtocol> ServerPort<H> {
                 stopping,
             })
         };
-        // Established connections pass a storm of new ones.
-        account
-            .begin_work(if is_tls { HANDSHAKE_WORK } else { SETUP_WORK })
-            .await;
         match &self.tls {
             Some(tls) if is_tls => match tls.accept(stream).await {
                 Ok(stream) => {
@@ -332,7 +320,6 @@ impl<H: PortProtocol> ServerPort<H> {
                     let certificates = stream.get_ref().1.peer_certificates();
                     let certificate = certificates.and_then(|certificates| certificates.first());
                     let name = certificate.and_then(|certificate| common_name(certificate));
-                    let stream = Paced::new(stream, |it| it.get_ref().0, account);
                     H::drive(self, stream, connection(Security::Tls, name)).await;
                 }
                 Err(error) if error.kind() == io::ErrorKind::InvalidData => {
@@ -350,10 +337,7 @@ impl<H: PortProtocol> ServerPort<H> {
                 remote,
                 "the other side uses TLS, and this port has no certificate",
             ),
-            _ => {
-                let stream = Paced::new(stream, |it| it, account);
-                H::drive(self, stream, connection(Security::Plain, None)).await;
-            }
+            _ => H::drive(self, stream, connection(Security::Plain, None)).await,
         }
     }
 

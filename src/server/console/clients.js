@@ -27,14 +27,14 @@ function loadRow({ node, load }) {
 /** Returns the table of the users or the addresses of all members. */
 function busiestTable(title, reports, field) {
   const all = reports.flatMap((answer) => answer[field].map((client) => ({ ...client, node: answer.node, seconds: answer.seconds })));
-  const rows = all.sort((a, b) => b.work / b.seconds - a.work / a.seconds).map((client) => [
+  const rows = all.sort((a, b) => b.busy_ns / b.seconds - a.busy_ns / a.seconds).map((client) => [
     h("code", {}, client.name),
     client.node,
     `${formatDigits(client.requests / client.seconds)}/s`,
     formatCount(client.refused),
-    `${formatBytes(Math.round(client.work / client.seconds))}/s`,
+    `${formatDigits(client.busy_ns / client.seconds / 1e7)} %`,
     formatCount(client.connections),
     formatBytes(client.held_bytes),
   ]);
-  return listTable([title, "Member", "Requests", "Refused", "Work", "Connections", "Memory"], rows);
+  return listTable([title, "Member", "Requests", "Refused", "Of a core", "Connections", "Memory"], rows);
 }

@@ -20,7 +20,6 @@ use super::{
 };
 use crate::{
     connections::{HeldResponse, RequestMemory, UNCOUNTED_BYTES},
-    env::task::spawn,
     gateway::{Consistency, ReadReply, admission::AdmittedRequest},
     machine::{Caller, KeyRange, Page, Query, RangeEnd},
     node::RequestError,
@@ -80,9 +79,7 @@ pub(super) async fn list(
     let (revision, behind) = (first.revision, first.behind);
     let held = listing.hold(&first.page)?;
     let (pieces, body) = PieceWriter::new(Vec::new());
-    spawn(AdmittedRequest::inherit(
-        listing.send(first.page, held, pieces),
-    ));
+    AdmittedRequest::spawn(listing.send(first.page, held, pieces));
     let mut response = Response::new(body);
     let headers = response.headers_mut();
     headers.insert(

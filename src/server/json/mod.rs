@@ -43,7 +43,8 @@ use super::{
     messages::MessageReader,
     pieces::{BodyClosed, PieceWriter},
 };
-use crate::env::task::{select, spawn, timeout};
+use crate::env::task::{select, timeout};
+use crate::gateway::admission::spawn_for_client;
 
 /// The beginning of headers that become metadata of the call.
 const METADATA_PREFIX: &str = "grpc-metadata-";
@@ -121,7 +122,7 @@ async fn unary_response(mut response: CallResponse) -> Result<Response, Status> 
         return Ok(json_response(StatusCode::OK, json.into()));
     }
     let (mut pieces, body) = PieceWriter::new(json);
-    spawn(async move {
+    spawn_for_client(async move {
         response.send_rest(writer, &mut pieces).await?;
         drop(response);
         pieces.flush().await
@@ -139,7 +140,7 @@ async fn stream_response(method: &JsonMethod, mut response: CallResponse) -> Res
         return json_response(http_status(status.code()), error_line(status).into());
     }
     let (lines, body) = PieceWriter::new(Vec::new());
-    spawn(send_lines(first, response, lines));
+    spawn_for_client(send_lines(first, response, lines));
     json_response(StatusCode::OK, body)
 }
 

@@ -150,14 +150,15 @@ impl CallHandler {
         let result = match self.admit(connection) {
             Err(status) => Err(status),
             Ok(admitted) if self.operation.request.is_stream() => {
-                match Box::pin(admitted.clone().scope(self.stream(&admitted, last))).await {
+                let stream = admitted.clone().scope(self.stream(&admitted, last));
+                match Box::pin(connection.account.clone().task(stream)).await {
                     Ok(()) => return,
                     Err(status) => Err(status),
                 }
             }
             Ok(admitted) => {
                 let call = admitted.clone().scope(self.services.call(self.request()));
-                let result = Box::pin(call).await;
+                let result = Box::pin(connection.account.clone().request_task(call)).await;
                 self.answer(result, last);
                 return self.keep_response(&admitted, last.as_ref()).await;
             }

@@ -38,14 +38,12 @@ impl StreamAdmission {
         })
     }
 
-    /// Waits for the turn of a page that is about to be sent, and returns its memory. A small one needs neither.
-    pub async fn take_page(&self, page: &WatchPage) -> Option<Charge> {
+    /// Counts a page that is about to be sent, and returns its memory. A small one needs none.
+    pub fn take_page(&self, page: &WatchPage) -> Option<Charge> {
         self.read_ahead.clear();
-        let bytes = Some(page.bytes()).filter(|bytes| *bytes > SMALL_PAGE_BYTES)?;
-        let account = self.request.account();
-        let memory = account.charge_output(bytes);
-        account.begin_work(bytes).await;
-        Some(memory)
+        let (account, bytes) = (self.request.account(), page.bytes());
+        account.count_step(bytes);
+        (bytes > SMALL_PAGE_BYTES).then(|| account.charge_output(bytes))
     }
 
     /// Waits before previous values are read for this stream alone, while the node lacks memory.
