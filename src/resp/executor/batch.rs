@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::{
     UnitReplies,
-    evaluation::{BatchEvaluation, changed_keys, evaluate, read_compared},
+    evaluation::{BatchEvaluation, EvaluationPlace, changed_keys, evaluate, read_compared},
     queue::UnitJob,
 };
 use crate::{
@@ -141,7 +141,8 @@ impl<'a> BatchWorker<'a> {
         context: &RequestContext,
     ) -> Result<BatchEvaluation, RequestError> {
         let alone = self.alone.as_ref();
-        let evaluate = |consistency| evaluate(self.server, units, consistency, context, alone);
+        let place = alone.map_or(EvaluationPlace::Batch, EvaluationPlace::Alone);
+        let evaluate = |consistency| evaluate(self.server, units, consistency, context, place);
         // A unit that runs alone is too slow to find out first whether it writes.
         if alone.is_none() {
             let local = evaluate(Consistency::Stale(0)).await?;

@@ -134,21 +134,37 @@ struct UnitEvaluator<'a> {
     lane: Option<ThreadLane>,
 }
 
-/// Evaluates units on the keys of one revision. Those of a batch get little work and wait for no memory. A single one that runs `alone`
-/// has until its deadline, and adds to that reservation of its connection.
+/// The task that evaluates units. Those of one connection add to its reservation.
+#[derive(Clone, Copy)]
+pub(super) enum EvaluationPlace<'a> {
+    /// That of a batch, for which other clients wait. The units get little work, and wait for no memory.
+    Batch,
+    /// That of their connection. They get little work.
+    Connection(&'a Reservation),
+    /// A task of its own for a single unit, which has until its deadline.
+    Alone(&'a Reservation),
+}
+
+/// Evaluates units on the keys of one revision.
 pub(super) async fn evaluate(
     server: &RespServer,
     units: &[Arc<WorkUnit>],
     consistency: Consistency,
     context: &RequestContext,
-    alone: Option<&Reservation>,
+    place: EvaluationPlace<'_>,
 ) -> Result<BatchEvaluation, RequestError> {
-    let mut evaluator = UnitEvaluator::new(server, units, consistency, context, alone.is_some());
-    let mut memory = alone.map_or_else(|| server.memory.reservation(), Reservation::additional);
+    use EvaluationPlace::{Alone, Batch, Connection};
+    let is_alone = matches!(place, Alone(_));
+    let mut evaluator = UnitEvaluator::new(server, units, consistency, context, is_alone);
+    let reservation = || match place {
+        Batch => server.memory.reservation(),
+        Connection(held) | Alone(held) => held.additional(),
+    };
+    let mut memory = reservation();
     let mut runs = 0;
     while runs < RUNS_MAX {
         let outcome = evaluator.run(memory).await?;
-        memory = alone.map_or_else(|| server.memory.reservation(), Reservation::additional);
+        memory = reservation();
         match outcome {
             RunEnd::Done(evaluation) => return Ok(evaluator.unless_killed(evaluation)),
             RunEnd::Missing(keys) => {
@@ -158,8 +174,12 @@ pub(super) async fn evaluate(
                     *evaluator.keys.entry(key).or_default() |= wants_value;
                 }
             }
-            RunEnd::Short(_) if alone.is_none() => return Ok(BatchEvaluation::default()),
-            RunEnd::Short(shortage) => Box::pin(evaluator.supply(shortage, &mut memory)).await?,
+            RunEnd::Short(shortage) => match (place, &shortage) {
+                (Alone(_), _) | (Connection(_), Shortage::Memory(_)) => {
+                    Box::pin(evaluator.supply(shortage, &mut memory)).await?;
+                }
+                _ => return Ok(BatchEvaluation::default()),
+            },
         }
     }
     Err(RequestError::Invalid(format!(
@@ -300,7 +320,7 @@ impl<'a> UnitEvaluator<'a> {
         Vec::from_iter(keys)
     }
 
-    /// Provides what a unit that runs alone has lacked. Errors: no unit gets so much, or it is not available in time.
+    /// Provides what a unit has lacked. Errors: no unit gets so much, or it is not available in time.
     async fn supply(
         &mut self,
         shortage: Shortage,

@@ -4,7 +4,8 @@
 //! So all increments of a counter that arrive during a commit share the next one.
 //!
 //! Other clients wait for a batch, so a unit in one gets a few milliseconds of work and waits for no memory. One that needs more runs
-//! *alone*: in a task of lower priority, with a thread for its commands, and without holding any key.
+//! *alone*: in a task of lower priority, with a thread for its commands, and without holding any key. A unit that only reads is in no
+//! batch, and waits for its memory in the task of its connection.
 
 mod batch;
 mod evaluation;
@@ -15,7 +16,7 @@ use std::{sync::Arc, time::Duration};
 pub(crate) use self::queue::{JobQueues, UNITS_MAX};
 use self::{
     batch::BatchWorker,
-    evaluation::evaluate,
+    evaluation::{EvaluationPlace, evaluate},
     queue::{QueueId, UnitJob, weight_max},
 };
 use crate::{
@@ -80,7 +81,7 @@ impl RespServer {
         let replies = match light.iter().take_while(|unit| !unit.writes()).count() {
             _ if light.is_empty() => UnitReplies::default(),
             0 => self.write(light, context).await,
-            reads => self.read(&light[..reads], context).await,
+            reads => self.read(&light[..reads], context, held).await,
         };
         if !replies.frames.is_empty() {
             return replies;
@@ -93,14 +94,24 @@ impl RespServer {
         }
     }
 
-    async fn read(&self, mut units: &[Arc<WorkUnit>], context: &RequestContext) -> UnitReplies {
+    async fn read(
+        &self,
+        all: &[Arc<WorkUnit>],
+        context: &RequestContext,
+        held: &Reservation,
+    ) -> UnitReplies {
+        let (mut units, place) = (all, EvaluationPlace::Connection(held));
         loop {
-            match evaluate(self, units, Consistency::Linearizable, context, None).await {
+            match evaluate(self, units, Consistency::Linearizable, context, place).await {
                 Ok(evaluation) => return evaluation.replies,
                 Err(
                     RequestError::Refused(Refusal::ReplyTooLarge { .. }) | RequestError::Invalid(_),
                 ) if units.len() > 1 => {
                     units = &units[..units.len() / 2];
+                }
+                // The others have waited as long.
+                Err(error @ RequestError::Unavailable(_)) => {
+                    return UnitReplies::repeated(error, all.len());
                 }
                 Err(error) => return UnitReplies::repeated(error, units.len()),
             }
