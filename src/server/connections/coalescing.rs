@@ -4,7 +4,8 @@
 //! more. A system call costs far more than a copy of such a frame. So the flush behind a data frame is put off until the next
 //! other one, or until the poll of the connection's task ends. Nothing waits for a timer.
 //!
-//! Other flushes are not put off: their errors tell the library that a client has gone, before it executes its requests.
+//! Other flushes are not put off: their errors tell the library that a client has gone, before it executes its requests. With
+//! HTTP/1 none is: its library would take the response as sent, and close the connection as idle while a slow client reads.
 //!
 //! The library also reads all requests that have arrived, and makes a task of each. So one poll reads only for a short time.
 
@@ -38,6 +39,8 @@ struct CoalescedStream<S> {
     waiting: BytesMut,
     /// True from a write of several parts, which is a header and its data, until the next write or flush.
     is_behind_data: bool,
+    /// Whether the first write has begun a response of HTTP/1; `None` before it.
+    is_http1: Option<bool>,
     /// The time of the first read of the present poll.
     first_read: Option<Instant>,
 }
@@ -54,6 +57,7 @@ impl<S: AsyncWrite + Unpin> Coalescing<S> {
             stream,
             waiting: BytesMut::new(),
             is_behind_data: false,
+            is_http1: None,
             first_read: None,
         })))
     }
@@ -135,7 +139,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Coalescing<S> {
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let mut shared = self.0.lock();
-        shared.is_behind_data = parts.len() > 1;
+        let is_http1 = || parts.first().is_some_and(|it| it.starts_with(b"HTTP/1"));
+        shared.is_behind_data = !*shared.is_http1.get_or_insert_with(is_http1) && parts.len() > 1;
         let bytes: usize = parts.iter().map(|part| part.len()).sum();
         while shared.waiting.len() + bytes > WAITING_BYTES_MAX {
             if let taken @ 1.. = ready!(shared.poll_write_behind(cx, parts))? {
@@ -221,6 +226,20 @@ mod tests {
         let shared = stream.0.lock();
         assert_eq!(shared.stream.0, [&b"h1h2trailers"[..], b"h3"]);
         assert_eq!(shared.waiting.capacity(), 0);
+    }
+
+    #[test]
+    fn the_flush_of_http1_waits_until_all_is_sent() {
+        let (near, _far) = duplex(20);
+        let mut stream = Coalescing::new(near);
+        let parts = [&b"HTTP/1.1 200 OK\r\n\r\n"[..], &[0; 100]].map(IoSlice::new);
+        let cx = &mut Context::from_waker(Waker::noop());
+        assert!(
+            Pin::new(&mut stream)
+                .poll_write_vectored(cx, &parts)
+                .is_ready()
+        );
+        assert!(Pin::new(&mut stream).poll_flush(cx).is_pending());
     }
 
     #[test]
