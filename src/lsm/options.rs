@@ -35,7 +35,7 @@ pub struct Options {
     /// The size of the Bloom filter, in bits for each key. Ten bits give one false positive in a
     /// hundred.
     pub bloom_bits_per_key: usize,
-    /// The rate at which the scrub reads and checks all tables, in bytes per second. 0 disables it.
+    /// The rate at which the scrub reads and checks all tables, in uncompressed bytes per second. 0 disables it.
     pub scrub_bytes_per_second: u64,
     /// The wait before background work is retried after a disk error, in milliseconds. It doubles
     /// with every further error.

@@ -126,9 +126,6 @@ impl<'a> Check<'a> {
             }
             report.blocks += 1;
             report.bytes += handle.length;
-            if yielder.count(handle.length as usize) {
-                yielder.turn().await;
-            }
         }
         let table = self.table;
         if is_whole && let Err(error) = self.check_properties() {
@@ -143,7 +140,7 @@ impl<'a> Check<'a> {
         report: &mut VerifyReport,
         yielder: &mut Yielder<'_>,
     ) -> Result<()> {
-        let block = self.table.read_block(handle, BlockKind::Data).await?;
+        let block = self.read_block(handle, BlockKind::Data, yielder).await?;
         let mut cursor = BlockCursor::new(block);
         let broken = |error| self.table.block_error(handle, error);
         cursor.advance().map_err(broken)?;
@@ -154,10 +151,8 @@ impl<'a> Check<'a> {
             self.count(entry);
             report.entries += 1;
             if let Some(stored) = cursor.value().filter(|stored| stored.is_reference) {
-                let bytes = self.check_value(handle, &stored.bytes, report).await?;
-                if yielder.count(bytes) {
-                    yielder.turn().await;
-                }
+                self.check_value(handle, &stored.bytes, report, yielder)
+                    .await?;
             }
             let broken = |error| self.table.block_error(handle, error);
             cursor.advance().map_err(broken)?;
@@ -165,14 +160,29 @@ impl<'a> Check<'a> {
         Ok(())
     }
 
-    /// Checks the value that an entry of the data block `from` refers to. Returns the number of bytes that it has read.
+    /// Reads a block, and counts its size before compression: the work of a check grows with that.
+    async fn read_block(
+        &self,
+        handle: Handle,
+        kind: BlockKind,
+        yielder: &mut Yielder<'_>,
+    ) -> Result<Block> {
+        let block = self.table.read_block(handle, kind).await;
+        if yielder.count(block.as_ref().map_or(handle.length as usize, Block::len)) {
+            yielder.turn().await;
+        }
+        block
+    }
+
+    /// Checks the value that an entry of the data block `from` refers to.
     async fn check_value(
         &mut self,
         from: Handle,
         reference: &Bytes,
         report: &mut VerifyReport,
-    ) -> Result<usize> {
-        let (table, before) = (self.table, report.bytes);
+        yielder: &mut Yielder<'_>,
+    ) -> Result<()> {
+        let table = self.table;
         let reference = ValueReference::decode(table, &self.tail, from, reference)?;
         let place @ (file, handle) = (reference.file, reference.block);
         let is_own = file == table.info().id;
@@ -180,18 +190,19 @@ impl<'a> Check<'a> {
             self.foreign_bytes += self.foreign_uses.count(&reference);
         }
         // The values of an own block may lie between those in other files.
-        let last = &mut self.values[usize::from(is_own)];
-        let block = match last.take().filter(|(last, _)| *last == place) {
+        let slot = usize::from(is_own);
+        let block = match self.values[slot].take().filter(|(last, _)| *last == place) {
             Some((_, block)) => block,
             None => {
                 self.value_blocks += usize::from(is_own);
                 report.blocks += 1;
                 report.bytes += handle.length;
-                table.read_block(handle, BlockKind::Values(file)).await?
+                self.read_block(handle, BlockKind::Values(file), yielder)
+                    .await?
             }
         };
-        reference.bytes_in(table, &last.insert((place, block)).1)?;
-        Ok((report.bytes - before) as usize)
+        reference.bytes_in(table, &self.values[slot].insert((place, block)).1)?;
+        Ok(())
     }
 
     /// Returns the rule that a version of block `slot` violates; `None` if it is valid.

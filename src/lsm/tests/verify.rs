@@ -1,6 +1,6 @@
 //! Verification and the scrub: an intact database has no findings, and damage is located.
 
-use std::{ops::Bound, sync::Arc};
+use std::{future::poll_fn, ops::Bound, pin::pin, sync::Arc};
 
 use super::model::{Model, metadata};
 use crate::{
@@ -120,6 +120,31 @@ fn missing_cut_and_exchanged_files_are_found() {
         let gone = disk.restart();
         gone.remove("db/manifest").await.expect("a removal");
         assert_eq!(one(closed(&gone).await).file, "db/manifest");
+    });
+}
+
+#[test]
+fn a_check_is_paced_by_the_size_of_values_before_compression() {
+    block_on(async {
+        // Values in data blocks, and in blocks of their own.
+        for (keys, value_bytes) in [(40_000_u64, 100), (40, 100_000)] {
+            let disk = MemDisk::new();
+            let db = open(&disk, Options::default()).await;
+            let mut batch = Batch::new();
+            (0..keys).for_each(|key| batch.put(&key.to_be_bytes(), 1, &vec![0; value_bytes]));
+            db.write(&batch);
+            db.freeze(metadata(1)).await.expect("a freeze");
+            db.settle().await.expect("a flush");
+            drop(db);
+            let (mut check, mut turns) = (pin!(closed(&disk)), 0);
+            let report = poll_fn(|cx| {
+                turns += 1;
+                check.as_mut().poll(cx)
+            });
+            let report = report.await;
+            assert!(report.bytes < 1_000_000, "{report:?}");
+            assert!(turns >= 40, "{turns} turns for 4 MB");
+        }
     });
 }
 
