@@ -199,4 +199,5 @@ pub(crate) async fn read_for_client<T>(
 }
 
 /// The reason why a read is refused whose response has no memory.
-pub const NO_MEMORY: &str = "no memory for the response: retry, or raise `message_bytes_max`";
+pub const NO_MEMORY: &str =
+    "no memory for the response: retry, or raise `limits.message_bytes_max`";

@@ -222,7 +222,7 @@ impl RequestBody {
         ready!(late.as_mut().poll(cx));
         let problem = match timeout {
             Some(timeout) if self.waiting.is_some() => format!(
-                "no memory for the request within {timeout:?}: retry, or raise `message_bytes_max`"
+                "no memory for the request within {timeout:?}: retry, or raise `limits.message_bytes_max`"
             ),
             Some(timeout) => format!("the request's body did not arrive within {timeout:?}"),
             None => "the server is stopping: use another node".to_owned(),

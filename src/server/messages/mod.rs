@@ -121,7 +121,7 @@ impl MessageAdmission {
         if is_charged {
             return Ok(());
         }
-        let reason = "no memory for the request: retry, or raise `message_bytes_max`";
+        let reason = "no memory for the request: retry, or raise `limits.message_bytes_max`";
         Err(errors::of_request(
             self.memory.admitted().account().refuse(reason),
         ))
