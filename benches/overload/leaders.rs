@@ -76,7 +76,7 @@ impl Leaders {
         *latest = seen.max(*latest);
     }
 
-    /// Waits until a new cluster has its shards, and has spread their leaders. A later transfer would count as an election.
+    /// Waits until a new cluster has its shards, and has placed their leaders. A later transfer would count as an election.
     pub async fn await_shards(
         program: &Program,
         endpoints: &[String],
@@ -85,26 +85,20 @@ impl Leaders {
         for _ in 0..SETTLE_CHECKS_MAX {
             if Leaders::read(program, endpoints)
                 .await?
-                .are_spread(shards, endpoints.len())
+                .are_placed(shards as u64, endpoints.len() as u64)
             {
                 return Ok(());
             }
             sleep(SETTLE_PAUSE).await;
         }
-        Err("the leaders of the shards are not spread".into())
+        Err("the shards do not get the expected leaders".into())
     }
 
-    /// Returns true if all data shards have leaders, and no node leads two more than another.
-    fn are_spread(&self, shards: usize, nodes: usize) -> bool {
-        let led_by = |node| {
-            self.0
-                .range(1..)
-                .filter(|(_, it)| it.leader == Some(node))
-                .count()
-        };
-        let counts = Vec::from_iter((1..=nodes as u64).map(led_by));
-        let fair = shards / nodes..=shards.div_ceil(nodes);
-        counts.iter().sum::<usize>() == shards && counts.iter().all(|count| fair.contains(count))
+    /// Returns true if each data shard has the leader that a new cluster gives it: the nodes take turns, from the second one on.
+    /// The first elections may spread the leaders as evenly, and are corrected seconds later all the same.
+    fn are_placed(&self, shards: u64, nodes: u64) -> bool {
+        let leader = |shard| self.0.get(&shard).and_then(|it| it.leader);
+        (1..=shards).all(|shard| leader(shard) == Some(shard % nodes + 1))
     }
 
     /// Returns the number of terms that have begun since an earlier reading, in all shards.
