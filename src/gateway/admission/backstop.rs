@@ -4,7 +4,7 @@
 //! |---|---|
 //! | a quarter | the most that clients hold beside large messages |
 //! | [`HIGH_PERCENT`] in use | they may hold no more than they do; large reads are slowed, and the cache shrinks |
-//! | [`CRITICAL_PERCENT`] in use | connections are closed: those that are above their share, the largest first, and then the newest |
+//! | [`CRITICAL_PERCENT`] in use | connections are closed: those that are above their share, the largest first, and then the newest, apart from probes |
 //!
 //! A shortage ends: while it lasts, connections that hold more than their share and read none of it are closed too.
 
@@ -24,6 +24,9 @@ const HIGH_PERCENT: u64 = 75;
 
 /// The part of the budget from which on connections are closed.
 const CRITICAL_PERCENT: u64 = 88;
+
+/// The most connections that are not closed because they may be those of probes, which are always among the newest.
+const SPARED_MAX: usize = 32;
 
 /// The rate at which the process is assumed to grow at most, in bytes a millisecond. It sets the time until the next measurement.
 const GROWTH_BYTES_PER_MS: u64 = 2 << 20;
@@ -141,7 +144,13 @@ impl Backstop {
         accounts.sort_by_cached_key(|it| {
             Reverse((it.largest_bytes().saturating_sub(share), it.number))
         });
+        let mut spared = 0;
         for account in accounts {
+            let may_be_probe = !account.work.is_usual() && account.largest_bytes() <= share;
+            if may_be_probe && spared < SPARED_MAX {
+                spared += 1;
+                continue;
+            }
             // One that was closed earlier counts again, or calm ones would follow it while its memory returns.
             self.close(&account, "the node is near its memory budget");
             bytes = bytes.saturating_sub(account.all_bytes());

@@ -40,12 +40,17 @@ pub(super) struct RecentWork {
 impl RecentWork {
     /// Counts the beginning of a request.
     pub fn begin(&self, class: impl FnOnce() -> WorkClass) {
-        if self.is_usual.load(Relaxed) {
+        if self.is_usual() {
             return;
         }
         let is_urgent = class() == WorkClass::Urgent;
         self.is_usual.store(!is_urgent, Relaxed);
         self.is_known.store(is_urgent, Relaxed);
+    }
+
+    /// Returns true once a request has begun that is not urgent.
+    pub fn is_usual(&self) -> bool {
+        self.is_usual.load(Relaxed)
     }
 
     /// Counts a message or a result of this size.
@@ -84,7 +89,7 @@ impl RecentWork {
             TurnClass::Large
         } else if !self.is_known.load(Relaxed) {
             TurnClass::New
-        } else if self.is_usual.load(Relaxed) {
+        } else if self.is_usual() {
             TurnClass::Small
         } else {
             TurnClass::Urgent

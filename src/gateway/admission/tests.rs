@@ -98,6 +98,24 @@ fn near_the_budget_the_connections_that_hold_most_are_closed() {
 }
 
 #[test]
+fn near_the_budget_a_probe_outlasts_older_connections_but_idle_ones_do_not() {
+    let (admission, mut backstop) = guarded();
+    let busy = || {
+        let account = connect(&admission, 1);
+        drop(account.begin(|| WorkClass::Usual));
+        account
+    };
+    let calm = busy();
+    let idle = Vec::from_iter((0..1_000).map(|_| connect(&admission, 2)));
+    let greedy = Vec::from_iter((0..500).map(|_| busy()));
+    let (probe, arriving) = (connect(&admission, 3), connect(&admission, 3));
+    let _request = probe.begin(|| WorkClass::Urgent);
+    backstop.observe(BUDGET * 9 / 10, 1);
+    assert!(greedy.iter().all(|account| is_closed(account)) && is_closed(&idle[500]));
+    assert_eq!([calm, probe, arriving].map(|it| is_closed(&it)), [false; 3]);
+}
+
+#[test]
 fn a_shortage_ends_with_the_connections_that_do_not_read() {
     let (admission, mut backstop) = guarded();
     let (stalled, slow) = (connect(&admission, 1), connect(&admission, 2));
