@@ -15,8 +15,8 @@ use crate::{
 /// fragments of about this size.
 const PAGE_BYTES: usize = 1 << 20;
 
-/// The number of events after which a stream yields.
-const EVENTS_PER_TURN: usize = 1_024;
+/// The memory of the events after which a stream yields, in bytes.
+const TURN_BYTES: usize = 512 << 10;
 
 /// The size of a part, in pages, from which it needs its memory before it is complete.
 const OVERSIZED_PAGES: usize = 2;
@@ -135,13 +135,14 @@ impl PageParts {
             let previous_bytes = (previous.as_ref()).map_or(0, |kv| kv.key.len() + kv.value.len());
             let value_bytes = event.kv.as_ref().map_or(0, |kv| kv.value.len());
             let memory_bytes = EVENT_BYTES + event.key.len() + value_bytes + previous_bytes;
+            let turns = part.memory_bytes / TURN_BYTES;
             part.memory_bytes += memory_bytes;
             part.bytes += match self.divided {
                 Some(_) => memory_bytes,
                 None => previous_bytes,
             };
             part.events.push(etcd::event(event, previous));
-            if part.events.len().is_multiple_of(EVENTS_PER_TURN) {
+            if part.memory_bytes / TURN_BYTES > turns {
                 yield_now().await;
             }
             self.read_on(reader).await?;

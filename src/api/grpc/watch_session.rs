@@ -268,16 +268,17 @@ impl WatchSession {
 
     /// Sends the pages of a round.
     async fn deliver(&mut self) -> Step {
-        while let Some((id, page)) = self.cursors.next_page() {
-            match page {
-                Ok(page) => {
+        loop {
+            self.fit_next_page().await?;
+            match self.cursors.next_page() {
+                Some((id, Ok(page))) => {
                     let _memory = self.admitted.as_ref().and_then(|it| it.take_page(&page));
                     self.send_page(id, page).await?;
                 }
-                Err(error) => self.end_watch_for(id, error).await?,
+                Some((id, Err(error))) => self.end_watch_for(id, error).await?,
+                None => return Ok(()),
             }
         }
-        Ok(())
     }
 
     /// Ends a watch whose events cannot be read; the whole stream if this node is the cause.

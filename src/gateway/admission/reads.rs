@@ -110,6 +110,12 @@ impl ClientAccount {
         read.await
     }
 
+    /// Returns the memory that all clients may still take beside large messages, in bytes.
+    pub fn room(&self) -> usize {
+        let allowance = &self.admission.0.allowance;
+        allowance.limit().saturating_sub(allowance.held())
+    }
+
     /// Returns true if large reads are to be slowed. One alone is not, because the rest of the node may be the cause.
     pub fn lacks_memory(&self) -> bool {
         let node = &self.admission.0;

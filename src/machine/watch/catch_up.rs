@@ -111,7 +111,7 @@ impl Reader {
                 false => self.read_version(view, &key, revision).await?,
             };
             let event = ChangeEvent { revision, key, kv };
-            bytes += event.bytes();
+            bytes += event.page_bytes();
             if slices.ends_with(event.bytes()) {
                 slices.next().await;
             }

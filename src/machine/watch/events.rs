@@ -278,7 +278,7 @@ impl RecentEvents {
             changes.select(keys, &mut events);
             bytes += events[before..]
                 .iter()
-                .map(ChangeEvent::bytes)
+                .map(ChangeEvent::page_bytes)
                 .sum::<usize>();
         }
         Some(EventPage { events, through })
@@ -407,6 +407,11 @@ impl ChangeEvent {
     /// Returns the approximate size in bytes.
     pub(crate) fn bytes(&self) -> usize {
         self.key.len() + self.kv.as_ref().map_or(0, answer_bytes)
+    }
+
+    /// Returns its memory in a page, in bytes. For a small event that is several times its size.
+    pub(crate) fn page_bytes(&self) -> usize {
+        size_of::<Self>() + self.bytes()
     }
 }
 

@@ -46,7 +46,7 @@ impl WatchPage {
 
     /// Returns the approximate memory of its events in bytes.
     pub fn bytes(&self) -> usize {
-        size_of_val(&self.events[..]) + self.events.iter().map(ChangeEvent::bytes).sum::<usize>()
+        self.events.iter().map(ChangeEvent::page_bytes).sum()
     }
 
     /// Returns the place at which the next page begins.

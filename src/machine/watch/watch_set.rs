@@ -133,6 +133,11 @@ impl WatchSet {
         }
     }
 
+    /// Sets the size of the next pages, in bytes.
+    pub fn set_page_bytes(&mut self, page_bytes: usize) {
+        self.page_bytes = page_bytes;
+    }
+
     /// Adds a watch of the events from a revision on, under an id that is not in use.
     pub fn add(&mut self, id: i64, keys: KeyRange, next: Revision) {
         let dispatcher = &self.reader.recent.dispatcher;

@@ -185,6 +185,30 @@ async fn lists_that_arrive_together_wait_for_their_memory() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn watches_that_resume_together_and_do_not_read_stay_within_the_budget() {
+    let (cluster, address) = start("overload-watches", &[]).await;
+    // Events that are all still in memory, and there take several times their size.
+    let keys = 4_000;
+    fill(&connect(address, 1 << 20).await, keys, [8, 1], 0).await;
+    let RangeRequest { key, range_end, .. } = all_keys();
+    let create = WatchCreateRequest {
+        key,
+        range_end,
+        start_revision: 2,
+        ..WatchCreateRequest::default()
+    };
+    let connections = join_all((0..300).map(|_| connect(address, 1 << 10))).await;
+    let watch = |on| RawCall::watch(on, create.clone());
+    let _stalled = join_all(connections.iter().map(watch)).await;
+    let on = connect(address, 1 << 20).await;
+    let (mut reading, mut events) = (watch(&on).await, 0);
+    while events < keys {
+        events += reading.next::<WatchResponse>().await.unwrap().events.len();
+    }
+    cluster.assert_peak_below(0, BUDGET_MIB);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn streams_without_a_login_share_a_small_part_and_are_reported() {
     let (cluster, address) = start("overload-strangers", &["--bcrypt-cost=4"]).await;
     enable_users(address).await;

@@ -11,6 +11,9 @@ use crate::{
 /// The size up to which a page has no charge of its own, in bytes.
 const SMALL_PAGE_BYTES: usize = 4 << 10;
 
+/// The fraction of the free memory of clients, as a divisor, that one page may take. Its responses take a few times as much.
+const PAGE_PART: usize = 64;
+
 /// The admission of a client's stream. Clones share it.
 #[derive(Clone)]
 pub(super) struct StreamAdmission {
@@ -36,6 +39,11 @@ impl StreamAdmission {
             stream.read_ahead.add(page.bytes());
             Ok(page)
         })
+    }
+
+    /// Returns the memory that a page may take now, in bytes. Each one that is held leaves less for the next.
+    pub fn page_room(&self) -> usize {
+        self.request.account().room() / PAGE_PART
     }
 
     /// Counts a page that is about to be sent, and returns its memory. A small one needs none.

@@ -4,7 +4,7 @@ use super::{Step, StreamEnded, WatchSession};
 use crate::{
     api::grpc::{
         errors,
-        watch_events::{PagePart, PageParts, fitting, fragment_len},
+        watch_events::{PagePart, PageParts, fitting, fragment_len, page_bytes},
     },
     env::rare,
     machine::{QueryError, RangeEnd, WatchPage},
@@ -14,6 +14,12 @@ use crate::{
 
 /// The size up to which a response is small, in bytes. A larger one waits until all others are sent.
 const SMALL_BYTES: usize = 4 << 10;
+
+/// The memory that is assumed for such a response, in bytes. Small events take several times their size.
+const SMALL_MEMORY_BYTES: usize = 4 * SMALL_BYTES;
+
+/// The size of a page while memory is short, in bytes.
+const PAGE_BYTES_MIN: usize = 8 << 10;
 
 /// The memory from which a response may be too large for the smallest budget, in bytes.
 const LARGE_BYTES: usize = 4 << 20;
@@ -27,6 +33,21 @@ enum PartError {
 }
 
 impl WatchSession {
+    /// Fits the next page to the node's memory. A stream whose client has left more than that unread reads nothing further.
+    pub(super) async fn fit_next_page(&mut self) -> Step {
+        let Some(admitted) = &self.admitted else {
+            return Ok(());
+        };
+        let queued = self.responses.max_capacity() - self.responses.capacity();
+        if queued * SMALL_MEMORY_BYTES > admitted.page_room() {
+            rare::probe("a watch waited for its client for lack of memory");
+            self.drain().await?;
+        }
+        let bytes = admitted.page_room().max(PAGE_BYTES_MIN);
+        self.cursors.set_page_bytes(bytes.min(page_bytes()));
+        Ok(())
+    }
+
     /// Sends a page of a watch, in as many responses as it needs.
     pub(super) async fn send_page(&mut self, id: i64, page: WatchPage) -> Step {
         let watch = self.watches.get_mut(&id).expect("a page has a watch");

@@ -53,6 +53,14 @@ fn a_page_has_whole_revisions_in_the_order_of_their_operations() {
 }
 
 #[test]
+fn a_page_of_small_events_ends_by_their_memory() {
+    let recent = RecentEvents::new(16 << 20);
+    (1..=10_000).for_each(|revision| recent.add(&deletions(&["a"]), revision, 0));
+    let page = recent.read(&KeyRange::all(), 1, 10_000, 10_000).unwrap();
+    assert!((9_000..11_000).contains(&size_of_val(&page.events[..])));
+}
+
+#[test]
 fn the_oldest_revisions_make_room() {
     let recent = RecentEvents::new(16 << 20);
     for revision in 1..=RECENT_MAX as u64 + 1 {
