@@ -168,9 +168,9 @@ impl<F: Future> Future for ClientTask<F> {
         }
         let began = now();
         let polled = this.work.poll(cx);
-        let ns = (now() - began).as_nanos() as u64;
-        turns.count(turn, ns);
-        account.counts.busy_ns.fetch_add(ns, Relaxed);
+        let time = now() - began;
+        turns.count(turn, began, time);
+        (account.counts.busy_ns).fetch_add(time.as_nanos() as u64, Relaxed);
         polled
     }
 }

@@ -2,6 +2,7 @@ use std::{
     net::{IpAddr, Ipv4Addr},
     pin::Pin,
     sync::Arc,
+    task::{Context, Waker},
     time::Duration,
 };
 
@@ -11,6 +12,7 @@ use parking_lot::Mutex;
 use super::{
     backstop::Backstop,
     fair_queue::{FairQueue, FairShare},
+    turns::{PollKind, TurnClass, TurnRequest},
     *,
 };
 use crate::env::task::{Tasks, block_on, now, yield_now};
@@ -291,6 +293,27 @@ fn other_tasks_and_calm_clients_run_between_the_slices_of_a_burst() {
         burst.join().await;
         assert_eq!((*done.lock(), admission.load().waiting), (500, 0));
     });
+}
+
+#[test]
+fn polls_need_no_turns_while_other_work_has_the_thread_between_them() {
+    let polls_without_a_wait = |gap_us| {
+        let (turns, share) = (Turns::default(), FairShare::default());
+        let request = TurnRequest {
+            share: &share,
+            class: TurnClass::Small,
+            kind: PollKind::Usual,
+        };
+        let (mut began, time) = (now(), Duration::from_micros(100));
+        let cx = &mut Context::from_waker(Waker::noop());
+        let poll = |_: &usize| {
+            let turn = turns.poll_turn(&mut None, &request, cx);
+            began += time + Duration::from_micros(gap_us);
+            turn.map(|turn| turns.count(turn, began, time)).is_ready()
+        };
+        (0..1_000).take_while(poll).count()
+    };
+    assert_eq!([0, 100].map(polls_without_a_wait), [20, 1_000]);
 }
 
 #[test]

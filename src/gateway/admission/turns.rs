@@ -1,7 +1,7 @@
 //! The turns of clients on a thread that also runs Raft.
 //!
-//! Each poll of a client's task is timed. Once they fill a *slice*, further ones wait until all other tasks have run. Each such *pass*
-//! then grants one slice. Nobody sleeps: on an idle node the passes follow each other at once.
+//! Each poll of a client's task is timed. Once they have kept the thread for a *burst*, further ones wait until all other tasks have
+//! run. Each such *pass* then grants one *slice*. Nobody sleeps: on an idle node the passes follow each other at once.
 //!
 //! The [classes](TurnClass) that have waiters get equal parts of a slice. Within a class users take turns, and so do the connections of
 //! a user. A connection that takes less than its part saves a few turns, so that a calm client's request does not queue anew for
@@ -16,12 +16,16 @@ use std::{
     pin::pin,
     sync::atomic::{AtomicUsize, Ordering::Relaxed},
     task::{Context, Poll, Waker},
+    time::Duration,
 };
 
 use parking_lot::Mutex;
 
 use super::fair_queue::{FairQueue, FairShare, QueueKind, WaiterPlace};
-use crate::env::{rare, task::yield_now};
+use crate::env::{
+    rare,
+    task::{Instant, yield_now},
+};
 
 /// The time that clients get in a pass, in nanoseconds.
 const SLICE_NS: usize = 1_000_000;
@@ -29,7 +33,8 @@ const SLICE_NS: usize = 1_000_000;
 /// The least time that a poll counts, in nanoseconds. So turns also occur in the simulation, where work takes no time.
 const POLL_NS_MIN: usize = 2_000;
 
-/// The number of slices that clients may take before the first of them waits. A burst is cheaper without turns.
+/// The number of slices that clients may take before the first of them waits. Turns would divide a burst of writes into
+/// several batches of Raft.
 const BURST_SLICES: i64 = 2;
 
 /// The most slices that a class makes up for after a long poll.
@@ -113,8 +118,10 @@ pub(super) struct PollTurn {
 }
 
 struct ThreadTurns {
-    /// The time of all polls since the last pass, in nanoseconds.
+    /// The time of the polls since the last pass, less that of the gaps between them, in nanoseconds.
     used_ns: i64,
+    /// The end of the last poll.
+    ended: Option<Instant>,
     classes: [ClassTurns; QUEUES.len()],
     /// The opener, and true if it has yielded. There is one as long as a task waits.
     opener: Option<(Ticket, bool)>,
@@ -150,6 +157,7 @@ impl Default for Turns {
         let thread = |_| {
             Mutex::new(ThreadTurns {
                 used_ns: 0,
+                ended: None,
                 classes: QUEUES.map(class),
                 opener: None,
             })
@@ -224,11 +232,12 @@ impl Turns {
         Poll::Pending
     }
 
-    /// Counts the time of a poll, in nanoseconds.
-    pub fn count(&self, turn: PollTurn, ns: u64) {
-        let ns = ns.max(POLL_NS_MIN as u64) as i64;
+    /// Counts the time of a poll.
+    pub fn count(&self, turn: PollTurn, began: Instant, time: Duration) {
+        let ns = (time.as_nanos() as i64).max(POLL_NS_MIN as i64);
         let mut turns = self.0[turn.thread].lock();
-        turns.used_ns += ns;
+        let gap = began - turns.ended.replace(began + time).unwrap_or(began);
+        turns.used_ns = (turns.used_ns - gap.as_nanos() as i64).max(0) + ns;
         if let Some(class) = turn.class {
             let class = &mut turns.classes[class as usize];
             class.credit_ns = (class.credit_ns - ns).max(-DEBT_SLICES_MAX * slice_ns());
