@@ -47,7 +47,7 @@ pub(super) struct RecordedCall {
 }
 
 /// The part of a response that concerns a call.
-pub(super) enum CallResponse {
+pub(super) enum RecordedResponse {
     Made(Response),
     /// The transaction took its other branch.
     NotMade,
@@ -120,7 +120,7 @@ pub(super) fn call(request: &Request) -> Option<Call> {
 
 impl RecordedCall {
     /// Returns its part of a response; `None` if that is invalid.
-    pub fn response(&self, frame: &Bytes) -> Option<CallResponse> {
+    pub fn response(&self, frame: &Bytes) -> Option<RecordedResponse> {
         let response = match (&self.call, self.branch) {
             (Call::Get { .. }, None) => Response::ResponseRange(decode(frame)?),
             (Call::Put { .. }, None) => Response::ResponsePut(decode(frame)?),
@@ -128,13 +128,13 @@ impl RecordedCall {
             (call, branch) => {
                 let txn: TxnResponse = decode(frame)?;
                 match call {
-                    _ if branch == Some(!txn.succeeded) => return Some(CallResponse::NotMade),
+                    _ if branch == Some(!txn.succeeded) => return Some(RecordedResponse::NotMade),
                     Call::CompareAndSet { .. } => Response::ResponseTxn(txn),
                     _ => txn.responses.into_iter().next()?.response?,
                 }
             }
         };
-        Some(CallResponse::Made(response))
+        Some(RecordedResponse::Made(response))
     }
 }
 
@@ -327,7 +327,7 @@ mod tests {
             seen: None,
             revision: Some(7),
         };
-        let Some(CallResponse::Made(response)) = call.response(&frame(&response)) else {
+        let Some(RecordedResponse::Made(response)) = call.response(&frame(&response)) else {
             panic!("the call was made");
         };
         assert_eq!(outcome(response), expected);

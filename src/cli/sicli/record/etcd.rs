@@ -16,7 +16,7 @@ use tonic::{body::Body, codegen::Service, transport::Channel};
 
 use super::{
     Recording,
-    calls::{self, CallResponse, RecordedCall},
+    calls::{self, RecordedCall, RecordedResponse},
     links::{ProxyLinks, ProxyStream},
     updates::KnownValues,
 };
@@ -148,7 +148,7 @@ impl EtcdProxy {
     ) {
         let call = &recorded.call;
         match (status, recorded.response(message)) {
-            (None | Some("0"), Some(CallResponse::Made(response))) => {
+            (None | Some("0"), Some(RecordedResponse::Made(response))) => {
                 if calls::shows_lease(&response) {
                     self.recording.skip_key(call.key(), "the key has a lease");
                 }
@@ -156,7 +156,7 @@ impl EtcdProxy {
                 self.known.lock().learn(call, &outcome);
                 self.recording.complete(client, op, outcome);
             }
-            (None | Some("0"), Some(CallResponse::NotMade)) => {
+            (None | Some("0"), Some(RecordedResponse::NotMade)) => {
                 (self.recording).refuse(client, op, "the transaction took its other branch");
             }
             (Some(code), _) if calls::had_no_effect(code) => {
