@@ -28,7 +28,7 @@
 //! * `ceilings`: the limits on what the cluster stores.
 //! * `validate`: size limits.
 //! * `slow_requests`: the log of slow requests.
-//! * `large_writes`: limits the large writes in progress.
+//! * `large_writes`, `write_replies`: limit the writes in progress that are large, or return much.
 //! * `shards`: the routes of writes and the waits of reads in a cluster with several shards.
 //! * `split`: the requests that begin and cancel a split.
 
@@ -62,6 +62,7 @@ mod turn;
 mod validate;
 mod whole_range;
 mod write;
+mod write_replies;
 
 // The names by which the files of this crate import other layers.
 use sisyphus_base::types;
@@ -92,6 +93,7 @@ use self::{
     prefixes::TrafficSample,
     slow_requests::SlowRequests,
     whole_range::WholeRanges,
+    write_replies::LargeReplies,
 };
 #[doc(hidden)]
 pub use self::{
@@ -131,6 +133,7 @@ pub struct Gateway {
     operations_max: usize,
     admission: ClientAdmission,
     large_writes: LargeWrites,
+    large_replies: LargeReplies,
     lease_limit: LeaseLimit,
     /// The number of lease ids that this node has chosen.
     lease_count: Arc<AtomicU64>,
@@ -163,6 +166,7 @@ impl Gateway {
             host,
             admission: ClientAdmission::new(message_bytes, clock.clone()),
             large_writes: LargeWrites::default(),
+            large_replies: LargeReplies::default(),
             lease_limit: LeaseLimit::default(),
             lease_count: Arc::default(),
             whole_ranges: WholeRanges::default(),

@@ -38,6 +38,9 @@ impl Gateway {
         if !self.has_whole_ranges() {
             Box::pin(self.check_ranges_fit(&txn, context)).await?;
         }
+        if self.may_return_much(&txn) {
+            Box::pin(self.reserve_reply(&txn, context)).await?;
+        }
         if txn.is_extended() {
             let written = self.execute_when_supported(Request::Txn(txn), context);
             return Box::pin(written).await;
@@ -143,6 +146,7 @@ impl Gateway {
                     let reply =
                         outcome.map_err(|refusal| self.refused(refusal, &context.caller))?;
                     self.has_replied(reply.revision);
+                    self.observe_reply(&reply);
                     let term = match shard {
                         SHARD => at.term,
                         _ => self.term(),

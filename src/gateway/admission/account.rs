@@ -63,6 +63,8 @@ pub struct ClientAccount {
     held: [AtomicUsize; MemoryKind::StrangerStreams as usize + 1],
     /// The number of times that its client has taken output.
     progress: AtomicU64,
+    /// The number of its responses that wait for memory.
+    held_back: AtomicUsize,
     pub(super) work: RecentWork,
     pub(super) counts: LoadCounts,
     /// True once it was told to close. Its memory returns a little later.
@@ -76,6 +78,9 @@ pub struct Charge {
     kind: MemoryKind,
     bytes: AtomicUsize,
 }
+
+/// A response that waits for memory, until this is dropped.
+pub struct HeldBack<'a>(&'a ClientAccount);
 
 impl ClientAdmission {
     /// Opens the account of a connection from this address.
@@ -92,6 +97,7 @@ impl ClientAdmission {
             share,
             held: Default::default(),
             progress: AtomicU64::new(0),
+            held_back: AtomicUsize::new(0),
             work: RecentWork::default(),
             counts: LoadCounts::default(),
             is_closing: AtomicBool::new(false),
@@ -176,6 +182,12 @@ impl ClientAccount {
         self.charge(MemoryKind::Output, bytes)
     }
 
+    /// Records that a response waits for memory. Its client is not to blame for taking no output meanwhile.
+    pub fn hold_back(&self) -> HeldBack<'_> {
+        self.held_back.fetch_add(1, Relaxed);
+        HeldBack(self)
+    }
+
     /// Waits until the connection has to close.
     pub async fn closed(&self) {
         self.close.notified().await;
@@ -239,9 +251,9 @@ impl ClientAccount {
         CONNECTION_BYTES + self.held.iter().map(|it| it.load(Relaxed)).sum::<usize>()
     }
 
-    /// Returns a number that changes whenever its client takes output.
-    pub(super) fn progress(&self) -> u64 {
-        self.progress.load(Relaxed)
+    /// Returns a number that changes whenever its client takes output; `None` while that is held back.
+    pub(super) fn progress(&self) -> Option<u64> {
+        (self.held_back.load(Relaxed) == 0).then(|| self.progress.load(Relaxed))
     }
 
     fn request_bytes(&self) -> usize {
@@ -259,6 +271,13 @@ impl Drop for ClientAccount {
         node.accounts.0.lock().open.remove(&self.number);
         node.allowance.held.fetch_sub(CONNECTION_BYTES, Relaxed);
         node.load.collect(self);
+    }
+}
+
+impl Drop for HeldBack<'_> {
+    fn drop(&mut self) {
+        self.0.progress.fetch_add(1, Relaxed);
+        self.0.held_back.fetch_sub(1, Relaxed);
     }
 }
 

@@ -173,10 +173,13 @@ impl Backstop {
             .iter()
             .filter(|it| it.held(MemoryKind::Output) > share)
         {
-            if earlier.get(&account.number) == Some(&account.progress()) {
+            let Some(progress) = account.progress() else {
+                continue;
+            };
+            if earlier.get(&account.number) == Some(&progress) {
                 self.close(account, "its client does not read its responses");
             }
-            self.unread.insert(account.number, account.progress());
+            self.unread.insert(account.number, progress);
         }
     }
 

@@ -6,7 +6,7 @@
 //! | resource | rule | module |
 //! |---|---|---|
 //! | the thread | after a millisecond of clients' tasks all other tasks run, among them Raft | `turns`, `client_task` |
-//! | memory for large messages | a request waits for it before it is received, and a read before it keeps its result (`reads`) | `budget` |
+//! | memory for large messages | a request waits for it before it is received, a read before it keeps its result (`reads`), and a write that returns much before it is proposed | `budget` |
 //! | memory for all else: connections, streams, watches, small messages | while it is short, a connection above its share is refused | `allowance` |
 //!
 //! All waits have one order (`fair_queue`): users get equal parts, and so do the connections of a user. Small requests wait apart from
@@ -47,7 +47,7 @@ use self::{
     account::Accounts, allowance::Allowance, load::LoadWindows, reads::LargeReads, turns::Turns,
 };
 pub use self::{
-    account::{Charge, ClientAccount},
+    account::{Charge, ClientAccount, HeldBack},
     allowance::WorkClass,
     backstop::ProcessMemory,
     budget::{ConnectionBudget, MemoryBudget, UNCOUNTED_BYTES, UsedMemory},
@@ -59,7 +59,7 @@ pub use self::{
 pub(crate) use self::{
     fair_queue::QueueKind,
     pool::{FairPool, Grant},
-    reads::{page_bytes, read_for_client, results_bytes},
+    reads::{is_large, page_bytes, read_for_client, results_bytes},
 };
 use crate::{
     env::{Clock, task::Semaphore},

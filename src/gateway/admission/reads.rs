@@ -72,21 +72,27 @@ pub(super) fn throttle() -> FairPool {
 
 /// Returns the memory of a page in bytes.
 pub(crate) fn page_bytes(page: &Page) -> usize {
-    let bytes = |kv: &KeyValue| size_of::<KeyValue>() + kv.key.len() + kv.value.len();
-    page.kvs.iter().map(bytes).sum()
+    kvs_bytes(&page.kvs)
 }
 
-/// Returns the memory of the results of a transaction that writes nothing, in bytes.
+fn kvs_bytes(kvs: &[KeyValue]) -> usize {
+    let bytes = |kv: &KeyValue| size_of::<KeyValue>() + kv.key.len() + kv.value.len();
+    kvs.iter().map(bytes).sum()
+}
+
+/// Returns the memory of the results of a transaction, in bytes.
 pub(crate) fn results_bytes(results: &[OpResult]) -> usize {
     let bytes = |result: &OpResult| match result {
         OpResult::Range(page) => page_bytes(page),
         OpResult::Txn { results, .. } => results_bytes(results),
-        OpResult::Put(_) | OpResult::Delete { .. } => 0,
+        OpResult::Put(previous) => kvs_bytes(previous.as_slice()),
+        OpResult::Delete { previous, .. } => kvs_bytes(previous),
     };
     results.iter().map(bytes).sum()
 }
 
-fn is_large(bytes: usize) -> bool {
+/// Returns true if a result of this size needs a reservation.
+pub(crate) fn is_large(bytes: usize) -> bool {
     bytes > rare::bound("the size of a small read", UNCOUNTED_BYTES, 64)
 }
 
@@ -135,15 +141,19 @@ impl AdmittedRequest {
         reserved.is_some()
     }
 
-    /// Waits for the memory of a result.
-    async fn reserve(&self, bytes: usize) {
+    /// Waits for the memory of a result. Errors: it is not available within this time.
+    async fn reserve(&self, bytes: usize, patience: Duration) -> Result<(), RequestError> {
         rare::probe("a read waited for its memory");
         let account = self.account();
-        let memory = account.budget().clone().take(bytes).await.await;
-        if account.lacks_memory() {
-            account.throttle(async {}).await;
-        }
-        *self.reserved.lock() = Some(memory);
+        let wait = async {
+            let memory = account.budget().clone().take(bytes).await.await;
+            if account.lacks_memory() {
+                account.throttle(async {}).await;
+            }
+            *self.reserved.lock() = Some(memory);
+        };
+        let reserved = timeout(patience, wait).await;
+        reserved.map_err(|_| account.refuse(NO_MEMORY))
     }
 
     /// Returns the memory that a read waits for before its first attempt; `None` if it need not.
@@ -157,6 +167,23 @@ impl AdmittedRequest {
 }
 
 impl Gateway {
+    /// Reserves the memory of a response whose size is known in advance. Errors: there is none while a quarter of its time remains,
+    /// which it needs for the leader.
+    pub(crate) async fn reserve_response(
+        &self,
+        bytes: usize,
+        context: &RequestContext,
+    ) -> Result<(), RequestError> {
+        let request = AdmittedRequest::current();
+        match request.filter(|it| is_large(bytes) && it.reserves.load(Relaxed)) {
+            Some(request) if !request.try_reserve(bytes) => {
+                let patience = self.remaining(context) / 4 * 3;
+                request.reserve(bytes, patience).await
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Executes a read, and reserves the memory of its result, which takes `bytes_of`. It may be executed twice, less often if it has
     /// a `query`. Errors: there is no memory for it by its deadline.
     pub(crate) async fn read_admitted<T, F: Future<Output = Result<T, RequestError>>>(
@@ -170,9 +197,7 @@ impl Gateway {
         let mut needed = request.as_ref().and_then(|it| it.expected_bytes(query?));
         loop {
             if let Some((request, bytes)) = request.as_ref().zip(needed) {
-                let reserved = timeout(self.remaining(context), Box::pin(request.reserve(bytes)));
-                let refuse = |_| request.account().refuse(NO_MEMORY);
-                reserved.await.map_err(refuse)?;
+                Box::pin(request.reserve(bytes, self.remaining(context))).await?;
             }
             let found = read_for_client(pin!(read())).await?;
             let Some(request) = &request else {

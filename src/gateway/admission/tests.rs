@@ -129,6 +129,21 @@ fn a_shortage_ends_with_the_connections_that_do_not_read() {
 }
 
 #[test]
+fn a_connection_whose_response_waits_for_memory_has_not_stalled() {
+    let (admission, mut backstop) = guarded();
+    let account = connect(&admission, 1);
+    let _unread = account.charge_output(80 * MIB);
+    let mut search = |seconds: u64| {
+        backstop.observe(BUDGET / 2, seconds * 1_000_000);
+        is_closed(&account)
+    };
+    let waiting = account.hold_back();
+    assert_eq!([3, 6].map(&mut search), [false, false]);
+    drop(waiting);
+    assert_eq!([9, 12].map(&mut search), [false, true]);
+}
+
+#[test]
 fn the_busiest_users_and_addresses_include_closed_connections() {
     let (admission, mut backstop) = guarded();
     for (host, user, requests) in [(1, "calm", 2), (2, "greedy", 50), (3, "greedy", 70)] {

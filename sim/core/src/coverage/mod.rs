@@ -20,7 +20,7 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 134] = [
+pub const PROBES: [&str; 135] = [
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
@@ -153,6 +153,7 @@ pub const PROBES: [&str; 134] = [
     "a client waited for its turn",
     "a connection above its share was refused",
     "a read waited for its memory",
+    "a write reserved the memory of its reply",
     "a large read was slowed for lack of memory",
     "a connection was closed for its memory",
 ];
