@@ -2,7 +2,7 @@
 
 use std::pin::pin;
 
-use super::{Gateway, RequestContext, SHARD, WriteReply};
+use super::{Gateway, RequestContext, SHARD, WriteReply, write_replies::REPLY_BYTES_MAX};
 use crate::{
     env::task::timeout,
     machine::{Access, AuthError, Expiry, KeyRange, QueryError, Refusal, Request},
@@ -12,6 +12,9 @@ use crate::{
 
 /// The longest duration in seconds, as in etcd.
 pub const LEASE_TTL_MAX: u64 = 9_000_000_000;
+
+/// The memory of a lease in a list of all, in bytes: its id, twice as a number and once encoded.
+const LISTED_BYTES: usize = 32;
 
 /// The bits of an id that count the milliseconds since 1970, and those below them that distinguish ids.
 const ID_TIME_BITS: u32 = 40;
@@ -98,6 +101,8 @@ impl Gateway {
 
     /// Returns the ids of all leases, ascending. Users see those of keys that they may read.
     pub async fn leases(&self, context: &RequestContext) -> Result<Vec<i64>, RequestError> {
+        let (count, _) = self.host.stale(SHARD)?.lease_count();
+        self.reserve_response(count * LISTED_BYTES, context).await?;
         let LeaseResult::All(mut ids) = self.ask_for_leases(LeaseRequest::List, context).await?
         else {
             return Err(mismatched());
@@ -119,7 +124,7 @@ impl Gateway {
         Ok(ids)
     }
 
-    /// Returns the keys of a lease, ascending. Errors: the caller does not have this access to all of them.
+    /// Returns the keys of a lease, ascending. Errors: the caller does not have this access to all of them, or they are too large.
     pub async fn lease_keys(
         &self,
         id: i64,
@@ -127,13 +132,21 @@ impl Gateway {
         context: &RequestContext,
     ) -> Result<Vec<bytes::Bytes>, RequestError> {
         let reader = &self.linearizable_reader(context).await?;
-        let read = || async move {
-            let read = pin!(reader.lease_keys(id, access));
-            let result = (self.await_shards(reader, &KeyRange::all(), context, read)).await?;
-            self.read_result(result, context).await
-        };
+        let bytes_max = self.limits.message_bytes_max.max(REPLY_BYTES_MAX);
         let bytes_of = |keys: &Vec<bytes::Bytes>| {
             size_of_val(&keys[..]) + keys.iter().map(|key| key.len()).sum::<usize>()
+        };
+        let read = || async move {
+            let read = pin!(reader.first_lease_keys(id, access, bytes_max));
+            let result = (self.await_shards(reader, &KeyRange::all(), context, read)).await?;
+            let keys = self.read_result(result, context).await?;
+            if bytes_of(&keys) >= bytes_max {
+                return Err(RequestError::TooLarge(format!(
+                    "the keys of the lease take more than {} MiB: ask without them, or raise `limits.message_bytes_max`",
+                    bytes_max >> 20
+                )));
+            }
+            Ok(keys)
         };
         self.read_admitted(None, context, read, bytes_of).await
     }

@@ -9,7 +9,7 @@ use crate::{
         deletions::{DeletionScope, PlannedWrites},
         keyspace::{Keyspace, StoredRange},
         mvcc,
-        scan_turns::Slices,
+        scan_turns::{ScanTurns, Slices},
     },
     lsm::ValuePart,
     types::Revision,
@@ -51,9 +51,19 @@ impl AttachedKeys {
         Ok(Some(stored.slice(self.prefix_bytes..)))
     }
 
-    async fn collect(mut self) -> Result<Vec<Bytes>, MachineError> {
-        let mut keys = Vec::new();
-        while let Some(key) = self.next().await? {
+    /// Returns the keys until their memory reaches `bytes_max`. Few readers at a time hold such a list.
+    async fn collect(
+        mut self,
+        turns: &ScanTurns,
+        bytes_max: usize,
+    ) -> Result<Vec<Bytes>, MachineError> {
+        let (mut keys, mut slices) = (Vec::new(), Slices::taking(turns));
+        while slices.all_bytes() < bytes_max
+            && let Some(key) = self.next().await?
+        {
+            if slices.ends_with(size_of::<Bytes>() + key.len()) {
+                slices.next().await;
+            }
             keys.push(key);
         }
         Ok(keys)
@@ -82,21 +92,22 @@ impl PlannedWrites {
 impl Reader {
     /// Returns the keys of a lease, ascending. Errors: the caller does not have this access to all of them.
     pub async fn lease_keys(&self, id: i64, access: Access) -> Result<Vec<Bytes>, QueryError> {
-        self.read_lease(id, access, true).await
+        self.first_lease_keys(id, access, usize::MAX).await
     }
 
     /// Errors: the caller does not have this access to all keys of a lease. It holds none of them in memory.
     #[doc(hidden)]
     pub async fn check_lease(&self, id: i64, access: Access) -> Result<(), QueryError> {
-        self.read_lease(id, access, false).await.map(drop)
+        self.first_lease_keys(id, access, 0).await.map(drop)
     }
 
-    /// Checks that the caller has this access to all keys of a lease. Returns them if they `are_wanted`, and otherwise none.
-    async fn read_lease(
+    /// Checks that the caller has this access to all keys of a lease. Returns the first ones, until their memory reaches `bytes_max`.
+    #[doc(hidden)]
+    pub async fn first_lease_keys(
         &self,
         id: i64,
         access: Access,
-        are_wanted: bool,
+        bytes_max: usize,
     ) -> Result<Vec<Bytes>, QueryError> {
         loop {
             let view = self.steady().await;
@@ -104,10 +115,8 @@ impl Reader {
             let view = self.gather(view, &KeyRange::all(), at).await;
             let db = view.keyspace(&self.db);
             let checked = check_lease(db, &view, &self.caller, access, id).await;
-            let keys = match are_wanted {
-                true => AttachedKeys::new(db, id, view.revision).collect().await,
-                false => Ok(Vec::new()),
-            };
+            let keys = AttachedKeys::new(db, id, view.revision);
+            let keys = keys.collect(&self.turns, bytes_max).await;
             if self.is_valid(&view, view.revision) {
                 checked?;
                 return Ok(keys?);
