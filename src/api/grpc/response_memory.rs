@@ -11,4 +11,7 @@ pub trait ResponseMemory: Send + Sync {
     /// Waits until the events that are being read may take `bytes`. Errors: they never may (`TooLarge`), or not in time;
     /// their reservation has ended.
     async fn grow_events(&self, bytes: usize) -> Result<(), RequestError>;
+
+    /// Returns what those events have reserved beyond `bytes`, now that they are complete.
+    fn fit_events(&self, bytes: usize);
 }

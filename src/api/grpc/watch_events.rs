@@ -18,8 +18,8 @@ const PAGE_BYTES: usize = 1 << 20;
 /// The memory of the events after which a stream yields, in bytes.
 const TURN_BYTES: usize = 512 << 10;
 
-/// The size of a part, in pages, from which it needs its memory before it is complete.
-const OVERSIZED_PAGES: usize = 2;
+/// The multiple of its usual size from which a part needs its memory before it is complete.
+pub(super) const OVERSIZED_FACTOR: usize = 2;
 
 /// The memory of an event beside its keys and values, in bytes. A list that grows exists twice for a moment.
 const EVENT_BYTES: usize = 2 * size_of::<Event>();
@@ -54,7 +54,9 @@ pub(super) struct PagePart {
     pub revision: Revision,
     /// True if the next part has further events of the last revision.
     pub is_fragment: bool,
-    /// The size of what was read for this stream alone. Streams share the events of a whole page.
+    /// The size at which it ends if it can, in bytes.
+    pub usual_bytes: usize,
+    /// The memory of this stream alone. Streams share the keys and values of a whole page.
     bytes: usize,
     /// That size when memory was last reserved.
     reserved_bytes: usize,
@@ -100,24 +102,26 @@ impl PageParts {
         let bytes =
             |event: &ChangeEvent| event.kv.as_ref().map_or(DELETED_BYTES, |kv| kv.value.len());
         let previous_bytes = || self.rest.as_slice().iter().map(bytes).sum::<usize>();
-        self.divided.is_some() || self.has_previous && previous_bytes() > UNCOUNTED_BYTES
+        self.divided.is_some()
+            || self.rest.len() * EVENT_BYTES > UNCOUNTED_BYTES
+            || self.has_previous && previous_bytes() > UNCOUNTED_BYTES
     }
 
-    /// Reads the last revision up to its next event that the watch asks for, unless one is at hand.
-    pub async fn read_on(&mut self, reader: &Reader) -> Result<(), QueryError> {
+    /// Reads the last revision up to its next event that the watch asks for, unless one is at hand. Reads so many bytes at a time.
+    pub async fn read_on(&mut self, reader: &Reader, bytes: usize) -> Result<(), QueryError> {
         while self.is_empty()
             && let (Some(place), Some(range)) = (self.unread, &self.divided)
         {
-            let page = Box::pin(reader.rest_of_revision(&range.keys, place, page_bytes())).await?;
+            let page = Box::pin(reader.rest_of_revision(&range.keys, place, bytes)).await?;
             (self.rest, self.unread) = (wanted(page.events, range), page.rest);
         }
         Ok(())
     }
 
     /// Reads events into `part` until it is complete, and returns true then. False while a revision that cannot be divided has
-    /// made it [oversized](OVERSIZED_PAGES): the caller reserves memory and continues.
+    /// made it [oversized](OVERSIZED_FACTOR): the caller reserves memory and continues.
     pub async fn fill(&mut self, reader: &Reader, part: &mut PagePart) -> Result<bool, QueryError> {
-        let page_bytes = page_bytes();
+        let usual_bytes = part.usual_bytes;
         let mut fetched = 0;
         loop {
             if self.has_previous && fetched == 0 {
@@ -139,24 +143,30 @@ impl PageParts {
             part.memory_bytes += memory_bytes;
             part.bytes += match self.divided {
                 Some(_) => memory_bytes,
-                None => previous_bytes,
+                None => EVENT_BYTES + previous_bytes,
             };
             part.events.push(etcd::event(event, previous));
             if part.memory_bytes / TURN_BYTES > turns {
                 yield_now().await;
             }
-            self.read_on(reader).await?;
+            self.read_on(reader, usual_bytes).await?;
             let rest = self.rest.as_slice();
             let continues = rest.first().is_some_and(|next| next.revision == revision);
             // The fragments of a response end with the revision that they began in.
-            let is_due = part.bytes >= page_bytes || part.is_fragment && !continues;
+            let is_due = part.bytes >= usual_bytes || part.is_fragment && !continues;
             if rest.is_empty() || is_due && (!continues || self.has_fragments) {
                 let later = rest.get(rest.partition_point(|next| next.revision == revision));
                 part.revision = later.map_or(self.through, |next| next.revision - 1);
                 part.is_fragment = continues;
                 break;
             }
-            if part.bytes >= (OVERSIZED_PAGES * page_bytes).max(part.reserved_bytes + page_bytes) {
+            let next_bytes = match part.reserved_bytes {
+                0 if self.divided.is_some() => OVERSIZED_FACTOR * usual_bytes,
+                // The revision may end soon, and is not worth a reservation then.
+                0 => OVERSIZED_FACTOR * usual_bytes.max(page_bytes() / 8),
+                reserved_bytes => reserved_bytes + page_bytes(),
+            };
+            if part.bytes >= next_bytes {
                 part.reserved_bytes = part.bytes;
                 return Ok(false);
             }
@@ -166,6 +176,19 @@ impl PageParts {
 }
 
 impl PagePart {
+    /// Begins a part of this usual size.
+    pub fn new(usual_bytes: usize) -> PagePart {
+        PagePart {
+            usual_bytes,
+            ..PagePart::default()
+        }
+    }
+
+    /// Returns true if it was oversized before it was complete.
+    pub fn has_reserved(&self) -> bool {
+        self.reserved_bytes > 0
+    }
+
     /// Returns the events, and begins the next part.
     pub fn take(&mut self) -> Vec<Event> {
         (self.bytes, self.reserved_bytes, self.memory_bytes) = (0, 0, 0);

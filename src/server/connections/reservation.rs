@@ -1,7 +1,7 @@
 //! The memory of one request and its responses.
 //!
 //! A request waits for its memory before it is received, and a read before it keeps its result. The response to a write fails
-//! without memory. A watch has to wait: its client would resume at the same event, together with all others that the event concerns.
+//! if it has reserved none, and finds none. A watch has to wait: its client would resume at the same event, together with all others that the event concerns.
 //! Lists and watches also wait for the turn of an oversized response. Every wait has a deadline.
 
 use std::{
@@ -243,6 +243,7 @@ impl RequestMemory {
         let mut task = Tasks::default();
         task.spawn(async move {
             let connection = &request.connection;
+            let _waiting = connection.account.hold_back();
             let resource = connection.unread.clone().make_room_for(resource).await;
             let unread = connection.unread.begin(&connection.activity);
             *slot(&request.reserved).lock() = Some(Reserved { resource, unread });
@@ -270,6 +271,7 @@ impl ResponseMemory for ServiceMemory {
             return Ok(());
         };
         memory.await_turn(bytes).await?;
+        memory.0.connection.oversized.check_process(bytes)?;
         // The client cannot read before the list is complete.
         memory.0.reserved.with_unread(UnreadResponse::suspend);
         Ok(())
@@ -287,6 +289,14 @@ impl ResponseMemory for ServiceMemory {
         turn.map_err(|error| memory.give_up(error))?;
         memory.0.reserved.with_unread(UnreadResponse::progressed);
         Ok(())
+    }
+
+    fn fit_events(&self, bytes: usize) {
+        if let Some(request) = self.0.upgrade()
+            && let Some(response) = request.reserved.response.lock().as_mut()
+        {
+            response.resource.shrink(bytes);
+        }
     }
 }
 

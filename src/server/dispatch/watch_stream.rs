@@ -91,7 +91,10 @@ impl WatchBody {
         {
             match received.unwrap_or_else(|| Err(Status::ok(""))) {
                 Ok(response) => match small_length(&response) {
-                    Some(length) => framing::append(&mut data, &response, length),
+                    Some(length) => {
+                        self.memory.iter().for_each(RequestMemory::cancel_response);
+                        framing::append(&mut data, &response, length);
+                    }
                     None => {
                         let pieces = begin_large(response, self.memory.clone());
                         self.next = NextFrame::Waiting(Box::pin(pieces));
@@ -119,7 +122,8 @@ async fn begin_large(
     let message = ListMessage::of_watch(response).await;
     let message = message.ok_or_else(|| Status::unavailable(too_large))?;
     let bytes = message.memory_bytes();
-    let Some(memory) = memory.filter(|_| bytes > UNCOUNTED_BYTES) else {
+    let Some(memory) = memory.as_ref().filter(|_| bytes > UNCOUNTED_BYTES) else {
+        memory.iter().for_each(RequestMemory::cancel_response);
         return Ok(message.into_pieces(None));
     };
     let reserved = memory.reserve_events(bytes).await;

@@ -4,7 +4,7 @@ use super::{Step, StreamEnded, WatchSession};
 use crate::{
     api::grpc::{
         errors,
-        watch_events::{PagePart, PageParts, fitting, fragment_len, page_bytes},
+        watch_events::{OVERSIZED_FACTOR, PagePart, PageParts, fitting, fragment_len, page_bytes},
     },
     env::rare,
     machine::{QueryError, RangeEnd, WatchPage},
@@ -21,6 +21,9 @@ const SMALL_MEMORY_BYTES: usize = 4 * SMALL_BYTES;
 /// The size of a page while memory is short, in bytes.
 const PAGE_BYTES_MIN: usize = 8 << 10;
 
+/// The fraction of the room for a page, as a divisor, that a part of it takes. One that waits for more memory keeps its own.
+const PART_SHARE: usize = 4;
+
 /// The memory from which a response may be too large for the smallest budget, in bytes.
 const LARGE_BYTES: usize = 4 << 20;
 
@@ -30,6 +33,11 @@ enum PartError {
     Read(QueryError),
     /// The node cannot hold it.
     TooLarge(RequestError),
+}
+
+/// Returns the size of a page that has so much room, in bytes.
+fn page_within(room_bytes: usize) -> usize {
+    room_bytes.max(PAGE_BYTES_MIN).min(page_bytes())
 }
 
 impl WatchSession {
@@ -43,18 +51,25 @@ impl WatchSession {
             rare::probe("a watch waited for its client for lack of memory");
             self.drain().await?;
         }
-        let bytes = admitted.page_room().max(PAGE_BYTES_MIN);
-        self.cursors.set_page_bytes(bytes.min(page_bytes()));
+        self.cursors
+            .set_page_bytes(page_within(admitted.page_room()));
         Ok(())
+    }
+
+    /// Returns the size of the next part of a page, in bytes.
+    fn part_bytes(&self) -> usize {
+        let room = self.admitted.as_ref().map(|it| it.page_room() / PART_SHARE);
+        room.map_or_else(page_bytes, page_within)
     }
 
     /// Sends a page of a watch, in as many responses as it needs.
     pub(super) async fn send_page(&mut self, id: i64, page: WatchPage) -> Step {
+        let mut part = PagePart::new(self.part_bytes());
         let watch = self.watches.get_mut(&id).expect("a page has a watch");
         let has_fragments = watch.has_fragments;
         let through = page.through;
         let mut parts = PageParts::new(page, &watch.range, watch.has_previous, has_fragments);
-        if let Err(error) = parts.read_on(&self.reader).await {
+        if let Err(error) = parts.read_on(&self.reader, part.usual_bytes).await {
             return self.end_watch_for(id, error).await;
         }
         if watch.range.keys.end == RangeEnd::Single && !parts.is_empty() {
@@ -62,12 +77,15 @@ impl WatchSession {
             self.frontend.gateway.has_replied(through);
         }
         watch.is_active |= !parts.is_empty();
-        let mut part = PagePart::default();
         while !parts.is_empty() {
+            let mut memory = None;
             if let Some(admitted) = self.admitted.as_ref().filter(|_| parts.may_be_large()) {
                 // A stream whose client lags reads nothing further.
                 self.drain().await?;
                 admitted.await_room().await;
+                part.usual_bytes = self.part_bytes();
+                let account = admitted.request.account();
+                memory = Some(account.charge_output(OVERSIZED_FACTOR * part.usual_bytes));
             }
             if let Err(error) = self.fill(&mut parts, &mut part, has_fragments).await? {
                 let follows_fragment = std::mem::take(&mut part).is_fragment;
@@ -81,6 +99,7 @@ impl WatchSession {
                 };
             }
             self.send_part(id, &mut part, has_fragments).await?;
+            drop(memory);
             if !parts.is_empty() && !part.is_fragment {
                 rare::probe("previous values divided a page of events");
                 let keys = &self.watches[&id].range.keys;
@@ -118,6 +137,10 @@ impl WatchSession {
                 }
             }
             if is_complete {
+                // A client that does not read would keep all of it until its connection is closed.
+                if let Some(memory) = self.memory.as_ref().filter(|_| part.has_reserved()) {
+                    memory.fit_events(part.memory_bytes);
+                }
                 return Ok(Ok(()));
             }
         }
