@@ -7,13 +7,19 @@
 use std::{fmt, sync::Arc};
 
 use crate::{
-    env::task::{OwnedSemaphorePermit, Semaphore},
+    env::{
+        platform,
+        task::{OwnedSemaphorePermit, Semaphore},
+    },
     gateway::{Gateway, admission::MemoryBudget},
     node::RequestError,
 };
 
 /// The memory of a process beside the parts that are counted, with the pages that a list is reading, in bytes.
 const PROCESS_BYTES: u64 = 32 << 20;
+
+/// The memory by which a list grows at a time, in bytes: a page and its encoding.
+const STEP_BYTES: u64 = 4 << 20;
 
 /// The limit on the oversized responses of a node. Clones share it.
 #[derive(Clone, Debug)]
@@ -76,6 +82,17 @@ impl OversizedResponses {
             )));
         }
         Ok(true)
+    }
+
+    /// Errors: a list of this size is oversized, and the measured memory of the process leaves no room for its next page.
+    pub fn check_process(&self, bytes: usize) -> Result<(), RequestError> {
+        let node = self.node.as_ref().filter(|_| bytes > self.usual_bytes);
+        let full_bytes = node.map(|node| node.budget_bytes.saturating_sub(STEP_BYTES));
+        if full_bytes.is_some() && platform::resident_bytes() > full_bytes {
+            let reason = "the node is near its memory budget: retry, read with a smaller `limit`, or raise `--memory`";
+            return Err(RequestError::TooLarge(reason.to_owned()));
+        }
+        Ok(())
     }
 
     /// Waits for the turn, after those that came earlier.

@@ -128,13 +128,14 @@ async fn large_lists_take_turns_and_exist_only_once() {
 async fn a_list_gets_the_memory_that_the_other_parts_leave() {
     let budget_mib = 176;
     let keys = 120;
-    let memory = format!("--memory={budget_mib}MiB");
+    // The node also counts the pages of its program, of which a test build has many more.
+    let memory = format!("--memory={}MiB", budget_mib + 24);
     let engine = [
         &memory,
         "--limit=memtable_bytes=1MiB",
         "--limit=cache_bytes=1MiB",
     ];
-    for (log, fits) in [("1MiB", true), ("16MiB", false)] {
+    for (log, fits) in [("1MiB", true), ("32MiB", false)] {
         let log = format!("--limit=log_bytes_kept={log}");
         let flags = [&engine[..], &[&log]].concat();
         let cluster = filled_with(&format!("budget-left-{fits}"), &flags, keys).await;
