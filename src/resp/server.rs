@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use crate::{
     RedisDatabase, SharedBudget,
     connection::info::CommandStatistics,
-    env::Clock,
+    env::{Clock, task::Semaphore},
     executor::JobQueues,
     gateway::{Gateway, RequestContext},
     listing::{KeyCensus, ScanPositions},
@@ -68,6 +68,8 @@ pub struct RespServer {
     pub(crate) scripts: Mutex<ScriptCache>,
     pub(crate) positions: Mutex<ScanPositions>,
     pub(crate) census: Mutex<KeyCensus>,
+    /// The right to execute a long KEYS.
+    pub(crate) listing_turn: Arc<Semaphore>,
     pub(crate) statistics: CommandStatistics,
     rng: Mutex<Rng>,
 }
@@ -93,6 +95,7 @@ impl RespServer {
             scripts: Mutex::default(),
             positions: Mutex::default(),
             census: Mutex::default(),
+            listing_turn: Arc::new(Semaphore::new(1)),
             statistics: CommandStatistics::new(),
             rng: Mutex::new(rng),
         })

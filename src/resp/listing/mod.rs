@@ -16,9 +16,12 @@ use crate::{
     RedisDatabase, RespServer,
     commands::keyword,
     database::numbered_keys,
-    env::{Pace, task::timeout},
+    env::{
+        Pace, rare,
+        task::{OwnedSemaphorePermit, timeout},
+    },
     frame::{Fallible, OK, RespFrame, error, syntax_error},
-    gateway::RequestContext,
+    gateway::{RequestContext, admission::refuse},
     glob,
     machine::{KeyRange, KeyValue, Op, Request, Txn},
     memory::Reservation,
@@ -76,8 +79,36 @@ struct FoundNames {
 }
 
 impl Listing<'_> {
-    /// Executes the command. One that lacks memory begins again when it has more, so that it keeps no page while it waits.
-    pub async fn run(mut self, command: KeyspaceCommand, words: &[Bytes]) -> Fallible {
+    /// Executes the command. The time of a long KEYS begins with its turn: side by side, many of them would all run out of time.
+    pub async fn run(self, command: KeyspaceCommand, words: &[Bytes]) -> Fallible {
+        if command != KeyspaceCommand::Keys {
+            return self.complete(command, words).await;
+        }
+        let gateway = &self.server.gateway;
+        let patience = gateway.remaining(self.context);
+        let _turn = self.await_turn(&words[1]).await?;
+        let context = &(gateway.context(patience)).for_caller(self.context.caller.clone());
+        Listing { context, ..self }.complete(command, words).await
+    }
+
+    /// Waits for the turn of KEYS, unless its pattern concerns few keys.
+    async fn await_turn(&self, pattern: &[u8]) -> Fallible<Option<OwnedSemaphorePermit>> {
+        let (gateway, context) = (&self.server.gateway, self.context);
+        let few = rare::bound("the keys of a short listing", PAGE_KEYS as usize, 1);
+        let mut pages = KeyPages::new(self.ranges_of(pattern)?, 0);
+        pages.next(gateway, few as u64, context).await?;
+        if pages.position().is_none() {
+            return Ok(None);
+        }
+        let turn = self.server.listing_turn.clone().acquire_owned();
+        match timeout(gateway.remaining(context), turn).await {
+            Ok(turn) => Ok(turn.ok()),
+            Err(_) => Err(refuse("too many calls of KEYS are in progress: use SCAN").into()),
+        }
+    }
+
+    /// Completes the command. One that lacks memory begins again when it has more, so that it keeps no page while it waits.
+    async fn complete(mut self, command: KeyspaceCommand, words: &[Bytes]) -> Fallible {
         loop {
             let bytes = match self.attempt(command, words).await {
                 Ok(reply) => return Ok(reply),

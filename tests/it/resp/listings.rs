@@ -84,3 +84,16 @@ fn no_command_sees_a_key_when_thousands_expire_at_once() {
         redis.expect(probe, expected);
     }
 }
+
+#[test]
+fn long_listings_that_arrive_together_take_turns_and_are_complete() {
+    let (cluster, mut redis) = start("resp-keys-together", 1, &["--resp-timeout-ms=1m"]);
+    let keys = fill(&mut redis, 3_000);
+    let mut clients = Vec::from_iter((0..20).map(|_| connect(&cluster, 0)));
+    for client in &mut clients {
+        client.send(&["KEYS|*".to_owned()]);
+    }
+    for client in &mut clients {
+        assert_eq!(client.reply().matches('k').count(), keys.len());
+    }
+}
