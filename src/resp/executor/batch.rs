@@ -72,8 +72,11 @@ impl<'a> BatchWorker<'a> {
         while let Some(mut jobs) = groups.pop() {
             let is_late = |job: &mut UnitJob| self.server.gateway.remaining(&job.context).is_zero();
             for job in jobs.extract_if(.., is_late) {
-                let reason = "its keys are too busy, or the cluster is too slow".to_owned();
-                job.fail(RequestError::Unavailable(reason));
+                let reason = match self.server.gateway.has_leader() {
+                    true => "the node or its keys are too busy, or the cluster is too slow",
+                    false => "there is no leader",
+                };
+                job.fail(RequestError::Unavailable(reason.to_owned()));
             }
             let contexts = jobs.iter().map(|job| &job.context);
             let Some(context) = contexts.max_by_key(|it| it.deadline_us).cloned() else {
