@@ -95,7 +95,7 @@ impl SliceWriter<'_> {
                 first.get_or_insert_with(|| slice.keys[0].0.clone());
                 next = key_after(last).into();
             }
-            if self.db.wants_freeze() {
+            if self.db.wants_freeze() || rare::buggify("flush amid a deletion") {
                 rare::probe("a part of a deletion was flushed");
                 self.db.freeze(self.state_before.clone()).await?;
             }
