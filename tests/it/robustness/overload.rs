@@ -169,18 +169,109 @@ async fn the_end_of_a_large_lease_stays_within_the_budget() {
     delete_many("overload-lease", 1, 1).await;
 }
 
+/// Has the node find the same call on each of so many connections at once, and returns what `summary` makes of each response.
+async fn together<R: Message + Default>(
+    cluster: &Cluster,
+    connections: usize,
+    method: &str,
+    request: &impl Message,
+    summary: impl Fn(R) -> usize,
+) -> Vec<usize> {
+    let address = cluster.address(0).parse().unwrap();
+    let connections = join_all((0..connections).map(|_| connect(address, 1 << 20))).await;
+    cluster.signal(0, "-STOP");
+    let calls = join_all(connections.iter().map(|on| begin(on, method, request))).await;
+    cluster.signal(0, "-CONT");
+    let read = async |mut call: RawCall| summary(call.next_within(TIMEOUT).await.unwrap());
+    let summaries = join_all(calls.into_iter().map(read)).await;
+    cluster.assert_peak_below(0, BUDGET_MIB);
+    summaries
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn lists_that_arrive_together_wait_for_their_memory() {
     let (cluster, address) = start("overload-lists", &[]).await;
     let keys = 300;
     fill(&connect(address, 1 << 20).await, keys, [8, 10_000], 0).await;
-    let connections = join_all((0..100).map(|_| connect(address, 1 << 20))).await;
-    cluster.signal(0, "-STOP");
-    let request = all_keys();
-    let lists = join_all(connections.iter().map(|on| begin(on, "KV/Range", &request))).await;
-    cluster.signal(0, "-CONT");
-    let read = async |mut list: RawCall| list.next::<RangeResponse>().await.unwrap().kvs.len();
-    assert_eq!(join_all(lists.into_iter().map(read)).await, [keys; 100]);
+    let count = |list: RangeResponse| list.kvs.len();
+    let counts = together(&cluster, 100, "KV/Range", &all_keys(), count).await;
+    assert_eq!(counts, [keys; 100]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_that_return_much_wait_for_their_memory() {
+    let (cluster, address) = start("overload-replies", &[]).await;
+    let keys = 500;
+    fill(&connect(address, 1 << 20).await, keys, [8, 10_000], 0).await;
+    let put = request_op::Request::RequestPut(PutRequest {
+        key: "other".into(),
+        ..PutRequest::default()
+    });
+    let success = [put, request_op::Request::RequestRange(all_keys())];
+    let txn = TxnRequest {
+        success: Vec::from(success.map(|it| RequestOp { request: Some(it) })),
+        ..TxnRequest::default()
+    };
+    let count = |txn: TxnResponse| match &txn.responses[1].response {
+        Some(response_op::Response::ResponseRange(list)) => list.kvs.len(),
+        other => panic!("{other:?}"),
+    };
+    let counts = together(&cluster, 50, "KV/Txn", &txn, count).await;
+    assert_eq!(counts, [keys; 50]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_keys_of_a_lease_wait_for_their_memory_and_have_a_limit() {
+    let (cluster, address) = start("overload-lease-keys", &[]).await;
+    let on = connect(address, 1 << 20).await;
+    let grant = LeaseGrantRequest { ttl: 3_600, id: 1 };
+    (call::<LeaseGrantResponse>(&on, "Lease/LeaseGrant", &grant).await).unwrap();
+    let keys = 3_000;
+    fill(&on, keys, [LONG_KEY_BYTES, 1], 1).await;
+    let request = LeaseTimeToLiveRequest { id: 1, keys: true };
+    let method = "Lease/LeaseTimeToLive";
+    let count = |lease: LeaseTimeToLiveResponse| lease.keys.len();
+    let counts = together(&cluster, 100, method, &request, count).await;
+    assert_eq!(counts, [keys; 100]);
+
+    fill(&on, 20_000, [LONG_KEY_BYTES, 1], 1).await;
+    let refused = call::<LeaseTimeToLiveResponse>(&on, method, &request).await;
+    let refused = refused.map(count).unwrap_err();
+    assert!(refused.message().contains("ask without them"), "{refused}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_watches_get_the_previous_values_of_a_large_deletion() {
+    let (cluster, address) = start("overload-previous", &[]).await;
+    let (on, keys) = (connect(address, 1 << 20).await, 8_000);
+    fill(&on, keys, [8, 1_000], 0).await;
+    let RangeRequest { key, range_end, .. } = all_keys();
+    let watch = async |number: usize| {
+        let create = WatchCreateRequest {
+            key: key.clone(),
+            range_end: range_end.clone(),
+            prev_kv: true,
+            fragment: number.is_multiple_of(2),
+            ..WatchCreateRequest::default()
+        };
+        RawCall::watch(&connect(address, 1 << 20).await, create).await
+    };
+    let watches = join_all((0..40).map(watch)).await;
+    let deletion = DeleteRangeRequest {
+        key,
+        range_end,
+        prev_kv: false,
+    };
+    (call::<DeleteRangeResponse>(&on, "KV/DeleteRange", &deletion).await).unwrap();
+    let read = async |mut watch: RawCall| {
+        let mut events = 0;
+        while events < keys {
+            let response: WatchResponse = watch.next_within(TIMEOUT).await.unwrap();
+            assert!(!response.canceled, "{}", response.cancel_reason);
+            events += response.events.len();
+        }
+    };
+    join_all(watches.into_iter().map(read)).await;
     cluster.assert_peak_below(0, BUDGET_MIB);
 }
 
