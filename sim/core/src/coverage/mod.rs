@@ -20,7 +20,7 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 135] = [
+pub const PROBES: [&str; 136] = [
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
@@ -155,6 +155,7 @@ pub const PROBES: [&str; 135] = [
     "a read waited for its memory",
     "a write reserved the memory of its reply",
     "a large read was slowed for lack of memory",
+    "a watch waited for its client for lack of memory",
     "a connection was closed for its memory",
 ];
 
