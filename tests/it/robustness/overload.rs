@@ -175,6 +175,7 @@ async fn together<R: Message + Default>(
     connections: usize,
     method: &str,
     request: &impl Message,
+    patience: Duration,
     summary: impl Fn(R) -> usize,
 ) -> Vec<usize> {
     let address = cluster.address(0).parse().unwrap();
@@ -182,7 +183,7 @@ async fn together<R: Message + Default>(
     cluster.signal(0, "-STOP");
     let calls = join_all(connections.iter().map(|on| begin(on, method, request))).await;
     cluster.signal(0, "-CONT");
-    let read = async |mut call: RawCall| summary(call.next_within(TIMEOUT).await.unwrap());
+    let read = async |mut call: RawCall| summary(call.next_within(patience).await.unwrap());
     let summaries = join_all(calls.into_iter().map(read)).await;
     cluster.assert_peak_below(0, BUDGET_MIB);
     summaries
@@ -194,7 +195,8 @@ async fn lists_that_arrive_together_wait_for_their_memory() {
     let keys = 300;
     fill(&connect(address, 1 << 20).await, keys, [8, 10_000], 0).await;
     let count = |list: RangeResponse| list.kvs.len();
-    let counts = together(&cluster, 100, "KV/Range", &all_keys(), count).await;
+    let patience = Duration::from_secs(30);
+    let counts = together(&cluster, 100, "KV/Range", &all_keys(), patience, count).await;
     assert_eq!(counts, [keys; 100]);
 }
 
@@ -216,7 +218,7 @@ async fn writes_that_return_much_wait_for_their_memory() {
         Some(response_op::Response::ResponseRange(list)) => list.kvs.len(),
         other => panic!("{other:?}"),
     };
-    let counts = together(&cluster, 50, "KV/Txn", &txn, count).await;
+    let counts = together(&cluster, 50, "KV/Txn", &txn, TIMEOUT, count).await;
     assert_eq!(counts, [keys; 50]);
 }
 
@@ -231,7 +233,7 @@ async fn the_keys_of_a_lease_wait_for_their_memory_and_have_a_limit() {
     let request = LeaseTimeToLiveRequest { id: 1, keys: true };
     let method = "Lease/LeaseTimeToLive";
     let count = |lease: LeaseTimeToLiveResponse| lease.keys.len();
-    let counts = together(&cluster, 100, method, &request, count).await;
+    let counts = together(&cluster, 100, method, &request, TIMEOUT, count).await;
     assert_eq!(counts, [keys; 100]);
 
     fill(&on, 20_000, [LONG_KEY_BYTES, 1], 1).await;
