@@ -69,7 +69,7 @@ pub struct RespServer {
     pub(crate) positions: Mutex<ScanPositions>,
     pub(crate) census: Mutex<KeyCensus>,
     /// The right to execute a long KEYS.
-    pub(crate) listing_turn: Arc<Semaphore>,
+    pub(crate) listing_turn: Semaphore,
     pub(crate) statistics: CommandStatistics,
     rng: Mutex<Rng>,
 }
@@ -95,7 +95,7 @@ impl RespServer {
             scripts: Mutex::default(),
             positions: Mutex::default(),
             census: Mutex::default(),
-            listing_turn: Arc::new(Semaphore::new(1)),
+            listing_turn: Semaphore::new(1),
             statistics: CommandStatistics::new(),
             rng: Mutex::new(rng),
         })

@@ -11,15 +11,11 @@ mod scan;
 use bytes::Bytes;
 
 use self::pages::KeyPages;
-pub(crate) use self::{census::KeyCensus, scan::ScanPositions};
 use crate::{
     RedisDatabase, RespServer,
     commands::keyword,
     database::numbered_keys,
-    env::{
-        Pace, rare,
-        task::{OwnedSemaphorePermit, timeout},
-    },
+    env::{Pace, rare, task::timeout},
     frame::{Fallible, OK, RespFrame, error, syntax_error},
     gateway::{RequestContext, admission::refuse},
     glob,
@@ -27,6 +23,8 @@ use crate::{
     memory::Reservation,
     meter::too_slow,
 };
+
+pub(crate) use self::{census::KeyCensus, scan::ScanPositions};
 
 /// The most keys that are read at a time.
 const PAGE_KEYS: u64 = 1_000;
@@ -61,6 +59,8 @@ enum ListingStop {
     Failed(RespFrame),
     /// Its reply needs at least so many bytes, which are not available now.
     LacksMemory(usize),
+    /// It reads more than a page, which one command at a time may do.
+    LacksTurn,
 }
 
 type ListingResult<T = RespFrame> = Result<T, ListingStop>;
@@ -81,51 +81,46 @@ struct FoundNames {
 impl Listing<'_> {
     /// Executes the command. The time of a long KEYS begins with its turn: side by side, many of them would all run out of time.
     pub async fn run(self, command: KeyspaceCommand, words: &[Bytes]) -> Fallible {
-        if command != KeyspaceCommand::Keys {
-            return self.complete(command, words).await;
-        }
-        let gateway = &self.server.gateway;
-        let patience = gateway.remaining(self.context);
-        let _turn = self.await_turn(&words[1]).await?;
-        let context = &(gateway.context(patience)).for_caller(self.context.caller.clone());
-        Listing { context, ..self }.complete(command, words).await
-    }
-
-    /// Waits for the turn of KEYS, unless its pattern concerns few keys.
-    async fn await_turn(&self, pattern: &[u8]) -> Fallible<Option<OwnedSemaphorePermit>> {
-        let (gateway, context) = (&self.server.gateway, self.context);
-        let few = rare::bound("the keys of a short listing", PAGE_KEYS as usize, 1);
-        let mut pages = KeyPages::new(self.ranges_of(pattern)?, 0);
-        pages.next(gateway, few as u64, context).await?;
-        if pages.position().is_none() {
-            return Ok(None);
-        }
-        let turn = self.server.listing_turn.clone().acquire_owned();
-        match timeout(gateway.remaining(context), turn).await {
-            Ok(turn) => Ok(turn.ok()),
-            Err(_) => Err(refuse("too many calls of KEYS are in progress: use SCAN").into()),
-        }
-    }
-
-    /// Completes the command. One that lacks memory begins again when it has more, so that it keeps no page while it waits.
-    async fn complete(mut self, command: KeyspaceCommand, words: &[Bytes]) -> Fallible {
+        let (gateway, mut context) = (&self.server.gateway, self.context.clone());
+        let (patience, mut turn) = (gateway.remaining(&context), None);
+        // A command that lacks something begins again when it has that, so that it keeps no page while it waits.
         loop {
-            let bytes = match self.attempt(command, words).await {
-                Ok(reply) => return Ok(reply),
-                Err(ListingStop::Failed(error)) => return Err(error),
-                Err(ListingStop::LacksMemory(bytes)) => bytes,
+            let listing = Listing {
+                context: &context,
+                memory: self.memory,
+                ..self
             };
-            self.memory.shrink(self.held_bytes);
-            let patience = self.server.gateway.remaining(self.context);
-            (self.memory.cover(self.held_bytes + 2 * bytes, patience)).await?;
+            let stop = match listing.attempt(command, words, turn.is_some()).await {
+                Ok(reply) => return Ok(reply),
+                Err(stop) => stop,
+            };
+            let remaining = gateway.remaining(&context);
+            match stop {
+                ListingStop::Failed(error) => return Err(error),
+                ListingStop::LacksMemory(bytes) => {
+                    self.memory.shrink(self.held_bytes);
+                    (self.memory.cover(self.held_bytes + 2 * bytes, remaining)).await?;
+                }
+                ListingStop::LacksTurn => {
+                    let taken = timeout(remaining, self.server.listing_turn.acquire()).await;
+                    let busy = |_| refuse("too many calls of KEYS are in progress: use SCAN");
+                    turn = Some(taken.map_err(busy)?);
+                    context = gateway.context(patience).for_caller(context.caller);
+                }
+            }
         }
     }
 
-    async fn attempt(&mut self, command: KeyspaceCommand, words: &[Bytes]) -> ListingResult {
+    async fn attempt(
+        mut self,
+        command: KeyspaceCommand,
+        words: &[Bytes],
+        has_turn: bool,
+    ) -> ListingResult {
         let patience = self.server.gateway.remaining(self.context);
         let reply = match command {
             KeyspaceCommand::Scan => timeout(patience, self.scan(words)).await,
-            KeyspaceCommand::Keys => timeout(patience, self.keys(&words[1])).await,
+            KeyspaceCommand::Keys => timeout(patience, self.keys(&words[1], has_turn)).await,
             KeyspaceCommand::Random => timeout(patience, self.random_key()).await,
             KeyspaceCommand::Size => timeout(patience, self.size()).await,
             // The gateway tells whether a write that is late can have had an effect.
@@ -173,12 +168,18 @@ impl Listing<'_> {
         Ok(())
     }
 
-    async fn keys(&mut self, pattern: &[u8]) -> ListingResult {
+    async fn keys(&mut self, pattern: &[u8], has_turn: bool) -> ListingResult {
         let mut pages = KeyPages::new(self.ranges_of(pattern)?, 0);
         let mut found = FoundNames::default();
+        let keys = match has_turn {
+            true => PAGE_KEYS,
+            false => rare::bound("the keys of a short listing", PAGE_KEYS as usize, 1) as u64,
+        };
         while pages.position().is_some() {
-            let page = pages.next(&self.server.gateway, PAGE_KEYS, self.context);
-            let page = page.await?;
+            let page = pages.next(&self.server.gateway, keys, self.context).await?;
+            if !has_turn && pages.position().is_some() {
+                return Err(ListingStop::LacksTurn);
+            }
             self.add_matches(&mut found, page, pattern, false).await?;
             if found.bytes > REPLY_BYTES_MAX {
                 return Err(error("the reply would be too large: use SCAN").into());
