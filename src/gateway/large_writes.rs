@@ -4,12 +4,10 @@
 //! megabytes of large writes in progress at a time. The next ones wait here, in the fair order of all admission, where they
 //! delay nobody. While the node also receives small writes, it admits only one megabyte, behind which those are soon done.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
+use super::{
+    admission::{AdmittedRequest, FairPool, Grant, QueueKind},
+    recurrence::Recurrence,
 };
-
-use super::admission::{AdmittedRequest, FairPool, Grant, QueueKind};
 use crate::env::{rare, task::yield_now};
 
 /// Commands of up to this size in bytes are always admitted.
@@ -21,15 +19,11 @@ const ADMITTED_BYTES: usize = 1 << 20;
 /// Without small commands, this multiple is admitted.
 const ALONE_FACTOR: usize = 4;
 
-/// The time after a small command in which the next one is expected, in microseconds.
-const EXPECTED_US: u64 = 1_000_000;
-
 /// The large writes of a node. Clones share the limit.
 #[derive(Clone)]
 pub(super) struct LargeWrites {
     room: FairPool,
-    /// The time until which small writes are expected.
-    shared_until_us: Arc<AtomicU64>,
+    small_writes: Recurrence,
 }
 
 fn room_bytes() -> usize {
@@ -40,7 +34,7 @@ impl Default for LargeWrites {
     fn default() -> Self {
         LargeWrites {
             room: FairPool::new(room_bytes(), QueueKind::Writes),
-            shared_until_us: Arc::default(),
+            small_writes: Recurrence::default(),
         }
     }
 }
@@ -49,12 +43,12 @@ impl LargeWrites {
     /// Waits until a command of this size may be proposed. A large one is in progress until its share is dropped.
     pub async fn admit(&self, bytes: usize, now_us: u64) -> Option<Grant> {
         if bytes <= rare::bound("the size of small writes", SMALL_BYTES, 256) {
-            (self.shared_until_us).store(now_us + EXPECTED_US, Ordering::Relaxed);
+            self.small_writes.record(now_us);
             return None;
         }
         // The command was just copied, and the log copies it again. Other tasks run between the two.
         yield_now().await;
-        let weight = match now_us < self.shared_until_us.load(Ordering::Relaxed) {
+        let weight = match self.small_writes.is_expected(now_us) {
             true => ALONE_FACTOR,
             false => 1,
         };
@@ -72,7 +66,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::env::task::timeout;
+    use crate::{env::task::timeout, recurrence::EXPECTED_US};
 
     async fn is_admitted(writes: &LargeWrites, bytes: usize, now_us: u64) -> bool {
         let admitted = writes.admit(bytes, now_us);

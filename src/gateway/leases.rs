@@ -2,10 +2,10 @@
 
 use std::pin::pin;
 
-use super::{Gateway, RequestContext, SHARD, WriteReply, write_replies::REPLY_BYTES_MAX};
+use super::{Gateway, RequestContext, SHARD, WriteReply};
 use crate::{
     env::task::timeout,
-    machine::{Access, AuthError, Expiry, KeyRange, QueryError, Refusal, Request},
+    machine::{Access, AuthError, Expiry, KeyRange, QueryError, REPLY_BYTES_MAX, Refusal, Request},
     node::{LeaseResult, RequestError},
     rpc::{LeaseRequest, LeaseTime},
 };

@@ -53,6 +53,7 @@ mod queue;
 mod read;
 mod readiness;
 mod recovery;
+mod recurrence;
 mod repair;
 mod settings;
 mod shards;
@@ -91,9 +92,9 @@ use self::{
     large_writes::LargeWrites,
     log_time::LogTimeCheck,
     prefixes::TrafficSample,
+    recurrence::Recurrence,
     slow_requests::SlowRequests,
     whole_range::WholeRanges,
-    write_replies::LargeReplies,
 };
 #[doc(hidden)]
 pub use self::{
@@ -133,7 +134,8 @@ pub struct Gateway {
     operations_max: usize,
     admission: ClientAdmission,
     large_writes: LargeWrites,
-    large_replies: LargeReplies,
+    /// While these are expected, even a write that returns few keys may need memory for its reply.
+    large_replies: Recurrence,
     lease_limit: LeaseLimit,
     /// The number of lease ids that this node has chosen.
     lease_count: Arc<AtomicU64>,
@@ -166,7 +168,7 @@ impl Gateway {
             host,
             admission: ClientAdmission::new(message_bytes, clock.clone()),
             large_writes: LargeWrites::default(),
-            large_replies: LargeReplies::default(),
+            large_replies: Recurrence::default(),
             lease_limit: LeaseLimit::default(),
             lease_count: Arc::default(),
             whole_ranges: WholeRanges::default(),

@@ -3,13 +3,7 @@
 //! A write cannot be executed again if its reply finds no memory. So one that may return much first reads the same keys from this
 //! node's own state, and waits for that much memory. That also keeps such writes from filling the log ahead of small ones.
 
-use std::{
-    pin::pin,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
-    },
-};
+use std::pin::pin;
 
 use super::{
     Gateway, RequestContext,
@@ -17,22 +11,12 @@ use super::{
 };
 use crate::{
     env::rare,
-    machine::{KeyRange, Op, Query, RangeEnd, Reply, Txn},
+    machine::{KeyRange, Op, Query, REPLY_BYTES_MAX, RangeEnd, Reply, Txn},
     node::RequestError,
 };
 
-/// The size of the largest reply to a transaction, in bytes.
-pub(super) const REPLY_BYTES_MAX: usize = 16 << 20;
-
 /// The most keys that a write returns without an estimate. The updates of Kubernetes and the recipes of locks stay within that.
 const FEW_KEYS: u64 = 4;
-
-/// The time after a large reply in which the next one is expected, in microseconds.
-const EXPECTED_US: u64 = 1_000_000;
-
-/// The time until which even a few keys may make a large reply, in microseconds. Clones share it.
-#[derive(Clone, Default)]
-pub(super) struct LargeReplies(Arc<AtomicU64>);
 
 /// The keys that an operation may return.
 enum ReturnedKeys<'a> {
@@ -101,7 +85,7 @@ impl Gateway {
     pub(super) fn may_return_much(&self, txn: &Txn) -> bool {
         let mut count = 0_u64;
         ReturnedKeys::visit(txn, &mut |it| count = count.saturating_add(it.count_max()));
-        count > FEW_KEYS || count > 0 && self.expects_large_reply()
+        count > FEW_KEYS || count > 0 && self.large_replies.is_expected(self.clock.now_us())
     }
 
     /// Waits for the memory of the reply to a write. Errors: it is not available in time.
@@ -113,11 +97,11 @@ impl Gateway {
         let bytes = match self.estimate_reply(txn, context).await {
             Ok(bytes) if is_large(bytes) => {
                 rare::probe("a write reserved the memory of its reply");
-                self.expect_large_reply();
+                self.large_replies.record(self.clock.now_us());
                 bytes
             }
             // This node's state is unavailable, which must not stop the write. Other large replies may be the cause.
-            Err(_) if self.expects_large_reply() => REPLY_BYTES_MAX,
+            Err(_) if self.large_replies.is_expected(self.clock.now_us()) => REPLY_BYTES_MAX,
             _ => return Ok(()),
         };
         self.reserve_response(bytes, context).await
@@ -126,16 +110,8 @@ impl Gateway {
     /// Takes note of a large reply to a write.
     pub(super) fn observe_reply(&self, reply: &Reply) {
         if is_large(results_bytes(&reply.results)) {
-            self.expect_large_reply();
+            self.large_replies.record(self.clock.now_us());
         }
-    }
-
-    fn expect_large_reply(&self) {
-        (self.large_replies.0).store(self.clock.now_us() + EXPECTED_US, Relaxed);
-    }
-
-    fn expects_large_reply(&self) -> bool {
-        self.clock.now_us() < self.large_replies.0.load(Relaxed)
     }
 
     /// Returns the memory of the keys that a write may return, in bytes. A range of more than a page counts as the largest reply.

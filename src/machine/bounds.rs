@@ -3,6 +3,9 @@
 use super::{TEST_VERSION, since, state::session_limit::sessions_max};
 use crate::env::rare;
 
+/// The size of the largest reply to a transaction, in bytes.
+pub const REPLY_BYTES_MAX: usize = 16 << 20;
+
 /// The size of the largest command in a log entry, in bytes. It has room for the largest request together with the largest reply,
 /// and leaves 8 MiB for other messages in the queues between peers. Only the leader checks it, so replicas need not agree on it.
 pub const COMMAND_BYTES_MAX: usize = 56 << 20;
@@ -65,7 +68,7 @@ impl Bounds {
             // With the line above: all outcomes together take 32 MiB at most, next to a memtable
             // of 64 MiB with which they are written.
             session_outcome_bytes_max: 256,
-            reply_bytes_max: rare::bound("the size of a reply", 16 << 20, 256),
+            reply_bytes_max: rare::bound("the size of a reply", REPLY_BYTES_MAX, 256),
             kept_bytes_max: usize::MAX,
             changes_max: rare::bound("the changes of a transaction", 1 << 20, 2),
             reads_max: rare::bound("the reads of a transaction", 1 << 20, 4) as u64,
