@@ -92,7 +92,7 @@ impl Gateway {
 
     /// Returns the leader of a shard that this node does not serve, if it answers soon.
     pub async fn remote_leader(&self, shard: ShardId) -> Option<(NodeId, ShardLeader)> {
-        self.host.remote_leader(shard).await
+        self.host.sharding().remote_leader(shard).await
     }
 
     /// Executes a command, if there is one, and returns the placement in force.

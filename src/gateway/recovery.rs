@@ -80,7 +80,7 @@ impl Gateway {
             let members = placement.membership().members();
             let patience = self.remaining(context) / 2;
             let asked = members.into_iter().map(async |id| {
-                let state = timeout(patience, self.host.replica_on(id, shard)).await;
+                let state = timeout(patience, self.host.sharding().replica_on(id, shard)).await;
                 Some((id, state.ok()??))
             });
             let replicas = Vec::from_iter(join_all(asked).await.into_iter().flatten());

@@ -48,12 +48,12 @@ impl ShardCounts {
 impl Gateway {
     /// Returns the role of the system group as far as this node knows, and the size of what a split has copied here in bytes.
     pub fn split_progress(&self) -> (ShardPhase, u64) {
-        (self.host.phase(), self.host.copied_bytes())
+        (self.host.phase(), self.host.sharding().copied_bytes())
     }
 
     /// Returns the number of shards for which the nodes are copying keys; `None` if they are not.
     pub fn splitting_into(&self) -> Option<u32> {
-        self.host.splitting_into()
+        self.host.sharding().splitting_into()
     }
 
     /// Has a cluster with one shard split into so many as soon as it can be, once this node stores `from_bytes`.
@@ -106,7 +106,7 @@ impl Gateway {
             if !is_needed.map_err(RequestError::Invalid)? {
                 return Ok(());
             }
-            self.host.check_room_to_split()?;
+            self.host.sharding().check_room_to_split()?;
             let system = self.host.stale(SHARD)?;
             if system.with_order(ShardOrder::has_founded_shards) != Some(false) {
                 self.try_split(counts, shards, context).await?;
@@ -139,7 +139,7 @@ impl Gateway {
         self.check_root(context)?;
         Ok(ShardCounts {
             // First: a split that ends meanwhile must show as running or as complete.
-            next: self.host.splitting_into(),
+            next: self.host.sharding().splitting_into(),
             present: reader.data_shards().unwrap_or(1),
         })
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::env::task::Notify;
+use crate::{env::task::Notify, node::RequestError};
 
 /// The failure of a node, which all its stages can report. The first reason is kept.
 #[derive(Clone, Debug, Default)]
@@ -65,6 +65,11 @@ impl Failure {
     pub fn reason(&self) -> Option<String> {
         let reason = self.inner.reason.lock();
         reason.as_ref().map(|reason| reason.text.clone())
+    }
+
+    /// Errors: the node has stopped serving.
+    pub(super) fn check(&self) -> Result<(), RequestError> {
+        self.reason().map(RequestError::Failed).map_or(Ok(()), Err)
     }
 
     /// Returns true if the process has to end.

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use crate::{
     env::{rare, task::oneshot},
     machine::{CommandTag, tag_of_command},
-    node::replica::waiter::Waiter,
+    node::waiter::Waiter,
     raft::{Entry, Payload},
     rpc::{Forward, ForwardReply, LeaderRequest, LeaderResult},
     types::{Index, NodeId, Term},

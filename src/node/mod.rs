@@ -21,19 +21,18 @@
 //! The replica loop never waits for a disk or a peer. It asks Raft for as much output as the next stages can accept: each
 //! has at most one batch in progress. So batches grow while a stage is busy, and no timer determines their size.
 //!
-//! | module | content |
+//! A part imports only those of the rows below it, which `tests/tidy/layers.rs` checks.
+//!
+//! | part | content |
 //! |---|---|
-//! | `host`, `start`, `inbound` | the handle of a node; its start; the frames of its peers |
-//! | `split`, `placed_replicas` | the copy of the keys into data shards; the replicas that the placement gives the node |
-//! | `forwarder` | the requests that are sent to the leader of a shard |
-//! | `remote` | writes to the shards that the node lacks, and the queries of other nodes |
-//! | `shard`, `data_replicas`, `resources` | the handle of a replica; its start and removal; the resources of all replicas |
-//! | `replica` | the replica loop, the applier, and the state of requests in progress |
-//! | `log_store` | the Raft logs of all shards, and the log writer |
-//! | `snapshot`, `pace` | sending and receiving snapshots; the pace of such work |
-//! | `repair` | the comparison of replicas, and the repair of one that is damaged or wrong |
-//! | `data_dir` | the owner of the data directory, and forcing a new cluster |
-//! | `disk_space` | the free space on the disk, and its reserve |
+//! | `host` | the handle of a node; its start and stop; the frames of its peers |
+//! | `expiry` | the deletion of keys whose deadlines have passed |
+//! | `sharding` | the replicas of data shards, and the ways to those on other nodes |
+//! | `replica` | the replica loop and the applier; snapshots; the comparison of replicas, and their repair |
+//! | `data_dir` | the owner of the data directory, its marks, and forcing a new cluster |
+//! | `log_store`, `status` | the Raft logs of all shards, and the log writer; the status for monitoring |
+//! | `disk_space`, `failure`, `findings`, `forwarder`, `settings` | the state that the parts above share |
+//! | `error`, `files`, `membership`, `observe`, `pace`, `result`, `shard`, `waiter` | basic types and functions |
 //!
 //! # The node and its groups
 //!
@@ -60,14 +59,14 @@
 //! * A snapshot replaces the state machine in one atomic step, and the log is truncated after that. In the opposite order a
 //!   crash could leave a log that begins after the state.
 //! * Replicas that have applied the same entries have the same state. One that differs stops, and is rebuilt from the
-//!   others (`repair`).
+//!   others (`replica/repair`).
 //! * After a failed write to the log nothing is acknowledged any more: the node fails permanently. If the disk was only
 //!   full, the log is opened again when there is space (`log_store/reopen`).
 //!
 //! # Followers that lag
 //!
 //! The log is truncated up to the durable state, except for some entries and bytes (`replica/log_truncation`). Followers that
-//! lag by no more than that are served from the log, and others by a snapshot (`snapshot`). During the transfer, and until the
+//! lag by no more than that are served from the log, and others by a snapshot (`replica/snapshot`). During the transfer, and until the
 //! follower has caught up, the log after the snapshot is kept within a limit. Otherwise every snapshot would require another.
 //!
 //! # Administrative commands
@@ -84,35 +83,26 @@
 //! * Resuming a snapshot after a restart of the *receiver*. Its partial tables are in no manifest, so the transfer begins
 //!   again.
 
-mod claims;
 mod data_dir;
-mod data_replicas;
 mod disk_space;
 mod error;
 mod expiry;
 mod failure;
-mod former;
+mod files;
+mod findings;
 mod forwarder;
 mod host;
-mod inbound;
-mod internals;
 mod log_store;
+mod membership;
 mod observe;
 mod pace;
-mod placed_replicas;
-mod readiness;
-mod relay;
-mod remote;
-mod repair;
 mod replica;
-mod resources;
 mod result;
+mod settings;
 mod shard;
-mod snapshot;
-mod split;
-mod start;
+mod sharding;
 mod status;
-mod stop;
+mod waiter;
 
 // The names by which the files of this crate import other layers.
 use crate as node;
@@ -126,8 +116,6 @@ use sisyphus_raft as raft;
 use sisyphus_wal as wal;
 use sisyphus_wire as rpc;
 
-#[doc(hidden)]
-pub use claims::Contender;
 #[doc(hidden)]
 pub use data_dir::force_new_cluster::former_data_dirs;
 #[doc(hidden)]
@@ -143,7 +131,7 @@ pub use data_dir::{
     survivor::{SurvivingState, SurvivorsError, read_survivor, read_survivors},
 };
 pub use data_dir::{
-    LOG_DIR,
+    error::StartError,
     force_new_cluster::{Recovery, force_new_cluster},
     identity::{Identity, IdentityError},
     import::DataDirImport,
@@ -152,17 +140,23 @@ pub use data_dir::{
     restore::{DataDirRestore, RestoredDataDir},
 };
 pub use disk_space::SpaceStatus;
-pub use error::{RequestError, StartError};
+pub use error::RequestError;
 pub use failure::Failure;
-pub use host::{Environment, Node, NodeConfig};
+pub use files::LOG_DIR;
+#[doc(hidden)]
+pub use findings::describe_dispute;
+#[doc(hidden)]
+pub use host::Contender;
+pub use host::Node;
 pub use log_store::{LogStore, LogStoreError};
 pub use observe::{Event, Observer};
-#[doc(hidden)]
-pub use repair::findings::describe_dispute;
 pub use replica::applied_log::AppliedEntries;
 #[doc(hidden)]
 pub use replica::open::ROLL_CALL_MS;
 pub use result::{AdminResult, LeaseResult, WriteResult};
 #[doc(hidden)]
-pub use start::NodeOptions;
+pub use settings::NodeOptions;
+pub use settings::{Environment, NodeConfig};
+#[doc(hidden)]
+pub use sharding::Sharding;
 pub use status::{Behind, FollowerStatus, RaftStatus, RoundTrips, ShardStatus, Status};

@@ -1,20 +1,9 @@
-//! The shards of a cluster, and the handle by which a node reaches its replica of one.
-
-use std::collections::BTreeSet;
+//! The ids of shards, and their directories.
 
 use crate::{
-    cluster::Roster,
-    env::task::{Sender, watch},
     lsm::LsmError,
-    machine::{MachineError, Reader, SHARDS_MAX},
-    node::{
-        ShardStatus,
-        data_dir::shard_dir,
-        replica::{inbox::Inbox, inputs::LocalRequest},
-        status::StatusCell,
-    },
-    raft::RoleName,
-    types::{NodeId, ShardId},
+    machine::{MachineError, SHARDS_MAX},
+    types::ShardId,
 };
 
 /// The shard of the system group. Every node has a replica of it, and is a member of the cluster for as long as it does.
@@ -34,36 +23,10 @@ pub(super) fn owner_of_file(error: &MachineError) -> Option<ShardId> {
     data_shards().find(|shard| shard_dir(*shard) == dir)
 }
 
-/// The connections from a node's handle to the tasks of a replica.
-pub(super) struct Shard {
-    pub id: ShardId,
-    pub requests: Sender<LocalRequest>,
-    pub peers: Inbox,
-    pub board: StatusCell,
-    pub reader: Reader,
-    pub roster: watch::Receiver<Roster>,
-    pub pending_roster: watch::Receiver<Roster>,
-    pub low_on_space: watch::Receiver<BTreeSet<NodeId>>,
-    pub damage: watch::Receiver<Option<String>>,
-}
+/// The beginning of the name of a state machine's directory. The shard follows.
+pub(super) const SHARD_DIR_PREFIX: &str = "shard-";
 
-impl Shard {
-    /// Returns the status of the replica.
-    pub fn status(&self) -> ShardStatus {
-        ShardStatus {
-            shard: self.id,
-            roster: self.roster.borrow().clone(),
-            followers: match self.board.read().role {
-                RoleName::Leader => self.board.followers().clone(),
-                _ => Default::default(),
-            },
-            raft: self.board.read(),
-            revision: self.reader.revision(),
-            compacted: self.reader.compacted(),
-            low_on_space: self.low_on_space.borrow().clone(),
-            alarms: self.reader.settings().alarms.clone(),
-            damage: self.damage.borrow().clone(),
-            lsm: self.reader.stats(),
-        }
-    }
+/// Returns the directory of a shard's state machine.
+pub(super) fn shard_dir(shard: ShardId) -> String {
+    format!("{SHARD_DIR_PREFIX}{}", shard.0)
 }

@@ -28,7 +28,7 @@
 //! # Choices
 //!
 //! * The executor is not on the leader. Commands that were forwarded to one would have an unknown outcome at each change of leaders,
-//!   unless their replies were replicated. The price is that nodes which write the same key take turns (`node/claims`).
+//!   unless their replies were replicated. The price is that nodes which write the same key take turns (`node/host/claims`).
 //! * A deadline is a lease id (`machine/lease/deadlines`), and not a new field of records. Absolute times are converted by the wall clock of the
 //!   receiving node.
 //! * Scripts are cached on each node, and are not replicated. Clients load them again after `NOSCRIPT`, as after a failover of Redis.

@@ -80,6 +80,13 @@ const SIM_LAYERS: [(&str, u32); 18] = [
 
 /// Returns the modules that `code` imports: the names that follow `crate::` (the library's name in a program).
 fn imports(code: &str, from: &str) -> BTreeSet<String> {
+    let mut names = imported_names(code, from);
+    names.retain(|name| name.starts_with(char::is_lowercase));
+    names
+}
+
+/// Returns the names of modules and items that follow `from` in the paths of `code`.
+fn imported_names(code: &str, from: &str) -> BTreeSet<String> {
     let mut modules = BTreeSet::new();
     for (at, _) in code.match_indices(from) {
         let rest = &code[at + from.len()..];
@@ -110,13 +117,13 @@ fn group_names(group: &str) -> Vec<String> {
     names
 }
 
-/// Returns the module name at the beginning of a text, or `None` if a type or macro stands there.
+/// Returns the name at the beginning of a text, if there is one.
 fn leading_name(text: &str) -> Option<String> {
     let name: String = text
         .chars()
         .take_while(|c| c.is_alphanumeric() || *c == '_')
         .collect();
-    name.starts_with(|c: char| c.is_lowercase()).then_some(name)
+    (!name.is_empty()).then_some(name)
 }
 
 fn layer(layers: &[(&str, u32)], module: &str) -> Option<u32> {
@@ -177,6 +184,60 @@ fn a_module_imports_lower_layers_only() {
             is_above(&SIM_LAYERS, module, other)
         }),
         "a module imports lower layers only (SIM_LAYERS in tests/tidy/layers.rs)",
+    );
+}
+
+#[test]
+fn a_part_of_the_node_imports_lower_parts_only() {
+    let files = sources(&["src/node"]);
+    let root = &files["src/node/mod.rs"];
+    let table = root.lines().skip_while(|line| !line.contains("| part |"));
+    let rows = table.take_while(|line| line.starts_with("//! |"));
+    let rows = Vec::from_iter(rows.filter_map(|row| row.split('|').nth(1)));
+    let layers = rows.iter().rev().zip(0..);
+    let layers = layers.flat_map(|(row, layer)| code_spans(row).map(move |part| (part, layer)));
+    let layers = Vec::from_iter(layers);
+    // A part may also be imported through the names that the root re-exports from it.
+    let exports = Vec::from_iter(
+        root.split("pub use ")
+            .skip(1)
+            .filter_map(|it| it.split(';').next()),
+    );
+    let part_of = |name: &str| {
+        let has_name = |export: &&&str| {
+            export
+                .split(|c: char| !c.is_alphanumeric() && c != '_')
+                .any(|it| it == name)
+        };
+        match layer(&layers, name) {
+            Some(_) => Some(name.to_owned()),
+            None => leading_name(exports.iter().find(has_name)?),
+        }
+    };
+    let mut breaches = Vec::new();
+    for (file, text) in &files {
+        let path = &file["src/node/".len()..];
+        if path == "mod.rs" || path.contains("tests") {
+            continue;
+        }
+        let (part, code) = (module(path), code(text));
+        assert!(
+            layer(&layers, part).is_some(),
+            "src/node/mod.rs lacks {part}"
+        );
+        let code = code.split("mod tests {").next().unwrap();
+        let depth = path.trim_end_matches("/mod.rs").split('/').count();
+        let names =
+            ["node::", "crate::", &"super::".repeat(depth)].map(|from| imported_names(code, from));
+        for other in names.iter().flatten().filter_map(|name| part_of(name)) {
+            if !is_above(&layers, part, &other) {
+                breaches.push(format!("{file}: {part} imports {other}"));
+            }
+        }
+    }
+    none(
+        &breaches,
+        "a part of the node imports only those below it in the table of src/node/mod.rs",
     );
 }
 

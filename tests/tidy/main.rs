@@ -148,7 +148,7 @@ fn each_role_is_named_in_one_place() {
         // The task that takes a node from one phase to the next.
         (
             "ShardPhase::",
-            vec!["src/machine/sharding/", "src/node/split.rs"],
+            vec!["src/machine/sharding/", "src/node/sharding/split.rs"],
         ),
         ("Duties::", vec!["src/node/replica/duties.rs"]),
     ];

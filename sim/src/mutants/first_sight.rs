@@ -22,7 +22,7 @@ const LOWER_LAYERS: [&str; 6] = [
     "src/raft/",
     "src/wal/",
     "src/node/log_store/",
-    "src/node/snapshot/",
+    "src/node/replica/snapshot/",
     "src/lsm/",
     "src/store/",
 ];

@@ -89,7 +89,10 @@ impl Gateway {
                 ..0 => self.election_timeout(),
                 _ => known.absence,
             };
-            (shard.id, self.host.finds_leader(shard.id, patience).await)
+            (
+                shard.id,
+                self.host.sharding().finds_leader(shard.id, patience).await,
+            )
         });
         let searches = join_all(searches).await;
         if searches.is_empty() {

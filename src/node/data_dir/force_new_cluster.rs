@@ -26,14 +26,14 @@ use crate::{
     env::{Clock, Disk, DiskResult, Overlay, read_past_bad_sectors, task::boxed},
     machine::Machine,
     node::{
-        LogStore, StartError,
+        LOG_DIR, LogStore, StartError,
         data_dir::{
-            LOG_DIR, files::remove_mark, identity::write_identity, look, marker, removal, shard_dir,
+            identity::write_identity, look, marker, reconcile::reconcile, removal, repair_marks,
         },
-        log_store::remnant::Continuation,
-        repair::{damaged_log, marks},
-        replica::{membership::last_members, recovery::reconcile},
-        shard::SYSTEM,
+        files::remove_mark,
+        log_store::{damaged_log, remnant::Continuation},
+        membership::last_members,
+        shard::{SYSTEM, shard_dir},
     },
     raft::{Entry, HardState, Membership, Payload, Persist, Restored},
     rng::Rng,
@@ -132,7 +132,7 @@ pub(super) async fn force(
     if removal::reason(&disk).await?.is_some() {
         return Err(StartError::Removed(node.0));
     }
-    marks::check_survivor(&disk).await?;
+    repair_marks::check_survivor(&disk).await?;
     super::check_log_is_there(disk.as_ref()).await?;
     let (mut store, mut logs) = LogStore::open(disk.clone(), LOG_DIR, limits.segment_bytes).await?;
     super::check_unsharded(&logs, node)?;

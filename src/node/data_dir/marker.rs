@@ -8,10 +8,12 @@
 
 use std::{io::ErrorKind, sync::Arc, time::Duration};
 
-use super::files::{create_mark, has_mark, is_absent};
-use crate::env::{
-    Disk, DiskError, DiskResult,
-    task::{sleep, watch},
+use crate::{
+    env::{
+        Disk, DiskError, DiskResult,
+        task::{sleep, watch},
+    },
+    node::files::{create_mark, has_mark, is_absent},
 };
 
 /// The directory with all files of an etcd.

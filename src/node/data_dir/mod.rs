@@ -4,6 +4,7 @@
 //! * [`own_files()`]: the files of others are left alone.
 //! * [`marker`]: etcd does not take it for an empty one.
 //! * [`replicas`]: the data shards that a node has, and those that it has left.
+//! * [`repair_marks`]: the replicas that await a repair, and their old files.
 //! * [`removal`]: a former member returns as a new one, on an empty directory.
 //! * [`force_new_cluster`]: the last resort of an operator if the majority is permanently lost.
 //! * [`salvage`]: the same in a copy, for a node whose log is damaged.
@@ -11,14 +12,16 @@
 //! * [`new_state`]: a new cluster begins with a state from elsewhere: the history of an etcd ([`import`]), or a backup
 //!   ([`restore`]).
 
-pub(super) mod files;
+pub(super) mod error;
 pub(super) mod force_new_cluster;
 pub(super) mod identity;
 pub(super) mod import;
 pub(super) mod marker;
 mod new_state;
 mod own_files;
+pub(super) mod reconcile;
 pub(super) mod removal;
+pub(super) mod repair_marks;
 pub(super) mod replicas;
 pub(super) mod restore;
 pub(super) mod salvage;
@@ -27,21 +30,20 @@ pub(super) mod survivor;
 use std::{collections::BTreeMap, io::ErrorKind, sync::Arc};
 
 use self::identity::Claim;
-pub use self::own_files::own_files;
 use crate::{
     env::{Disk, DiskError},
     machine::{Machine, ShardCommand},
     node::{
-        Identity, LogStore, NodeConfig, StartError,
-        repair::{damaged_log, marks},
-        shard::{SYSTEM, data_shards},
+        Identity, LOG_DIR, LogStore, NodeConfig, StartError,
+        files::OLD_FILES,
+        log_store::damaged_log,
+        shard::{SYSTEM, data_shards, shard_dir},
     },
     raft::{Entry, Restored},
     types::{NodeId, ShardId},
 };
 
-/// The directory of the Raft log.
-pub const LOG_DIR: &str = "log";
+pub use self::own_files::own_files;
 
 /// The name of a temporary file, which is removed as soon as it is open.
 pub const SCRATCH_FILE: &str = "SCRATCH";
@@ -61,16 +63,8 @@ pub const ADOPTION_MARK: &str = "ADOPTING";
 /// The directory with the data from before a reset, while the node's files are removed.
 pub const COMPLETE_RESET_DIR: &str = "reset.complete";
 
-/// The beginning of the name of a state machine's directory. The shard follows.
-const SHARD_DIR_PREFIX: &str = "shard-";
-
 /// A directory that ext4 creates in the root of every volume.
 const LOST_AND_FOUND: &str = "lost+found";
-
-/// Returns the directory of a shard's state machine.
-pub(super) fn shard_dir(shard: ShardId) -> String {
-    format!("{SHARD_DIR_PREFIX}{}", shard.0)
-}
 
 /// Returns the owner of a data directory, or `None` if it is empty. Errors: no node could start on it.
 pub async fn look(disk: &dyn Disk) -> Result<Option<Identity>, StartError> {
@@ -104,7 +98,7 @@ pub(super) async fn open(
     let (mut store, mut logs) = opened.await?;
     replicas::recover(disk, &present, &mut store, &mut logs).await?;
     rewind_states(disk, &logs).await?;
-    marks::convert_fence(disk, logs.keys().copied(), wall_ms).await?;
+    repair_marks::convert_fence(disk, logs.keys().copied(), wall_ms).await?;
     if claim == Claim::Fresh {
         identity::confirm(disk.as_ref()).await?;
     }
@@ -228,13 +222,18 @@ fn is_bystander(name: &str) -> bool {
 fn names() -> Vec<String> {
     let shards = [SYSTEM].into_iter().chain(data_shards());
     shards
-        .flat_map(|shard| [format!("{}/", shard_dir(shard)), marks::mark_name(shard)])
+        .flat_map(|shard| {
+            [
+                format!("{}/", shard_dir(shard)),
+                repair_marks::mark_name(shard),
+            ]
+        })
         .chain(data_shards().map(replicas::mark_name))
-        .chain([LOG_DIR, marks::EVIDENCE, marks::OLD_FILES].map(|dir| format!("{dir}/")))
+        .chain([LOG_DIR, repair_marks::EVIDENCE, OLD_FILES].map(|dir| format!("{dir}/")))
         .chain(
             [
                 marker::MARKER_RECORD,
-                marks::FENCED,
+                repair_marks::FENCED,
                 removal::MARK,
                 removal::REPLACED,
                 force_new_cluster::RECORD,

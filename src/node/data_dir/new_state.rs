@@ -7,19 +7,20 @@
 use std::sync::Arc;
 
 use super::{
-    LOG_DIR,
-    files::{create_mark, remove_files},
     identity::{self, Claim, IdentityError},
     names, owner,
     replicas::with_directory,
-    shard_dir,
 };
 use crate::{
     cluster::Members,
     config::Limits,
     env::Disk,
     machine::MachineError,
-    node::{LogStore, NodeConfig, StartError, shard::SYSTEM},
+    node::{
+        LOG_DIR, LogStore, NodeConfig, StartError,
+        files::{create_mark, remove_files},
+        shard::{SYSTEM, shard_dir},
+    },
     raft::{Base, HardState, Persist},
     types::{NodeId, ShardId},
 };

@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use super::{
-    LOG_DIR, SHARD_DIR_PREFIX, files::is_absent, is_bystander, is_own_name, marker::MEMBER_DIR,
-};
+use super::{is_bystander, is_own_name, marker::MEMBER_DIR};
 use crate::{
     env::{Disk, DiskResult, DiskSpace, File},
-    lsm, wal,
+    lsm,
+    node::{LOG_DIR, files::is_absent, shard::SHARD_DIR_PREFIX},
+    wal,
 };
 
 /// Maximum number of foreign names in the warning about one directory.

@@ -18,13 +18,13 @@
 
 use std::sync::Arc;
 
-use super::{
-    files::{create_mark, read_mark, remove_files, remove_mark},
-    own_files,
-};
+use super::own_files;
 use crate::{
     env::{Disk, DiskResult},
-    node::{Failure, StartError},
+    node::{
+        Failure, StartError,
+        files::{create_mark, read_mark, remove_files, remove_mark},
+    },
 };
 
 /// The file that marks the directory of a node that is not a member any more. It contains the reason.

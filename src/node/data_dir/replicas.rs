@@ -13,14 +13,14 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use super::{
-    LOG_DIR,
-    files::{create_mark, files, has_mark, remove_files, remove_mark},
-    shard_dir,
-};
 use crate::{
     env::{Disk, DiskResult},
-    node::{LogStore, StartError, repair::marks::RepairMarks, shard::data_shards},
+    node::{
+        LOG_DIR, LogStore, StartError,
+        data_dir::repair_marks::RepairMarks,
+        files::{create_mark, files, has_mark, remove_files, remove_mark},
+        shard::{data_shards, shard_dir},
+    },
     raft::Restored,
     types::ShardId,
 };

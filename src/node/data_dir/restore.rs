@@ -2,14 +2,11 @@
 
 use std::sync::Arc;
 
-use super::{
-    new_state::{NewDataDir, failed},
-    shard_dir,
-};
+use super::new_state::{NewDataDir, failed};
 use crate::{
     env::Disk,
     machine::{RestoredState, StateRestore},
-    node::{NodeConfig, StartError},
+    node::{NodeConfig, StartError, shard::shard_dir},
     types::Revision,
 };
 

@@ -9,17 +9,19 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use super::{LOG_DIR, look, removal, replicas, shard_dir};
+use super::{look, removal, replicas};
 use crate::{
     cluster::Members,
     config::Limits,
     env::{Disk, DiskResult, Overlay},
     machine::{Machine, MachineResources, ShardOrder, SlotMap, Snapshot},
     node::{
-        Identity, LogStore, StartError,
-        repair::marks::{self, RepairMarks},
-        replica::recovery::reconcile,
-        shard::SYSTEM,
+        Identity, LOG_DIR, LogStore, StartError,
+        data_dir::{
+            reconcile::reconcile,
+            repair_marks::{self, RepairMarks},
+        },
+        shard::{SYSTEM, shard_dir},
     },
     raft::Restored,
     types::{NodeId, ShardId},
@@ -257,7 +259,7 @@ async fn usable_owner(disk: &Arc<dyn Disk>) -> Result<Identity, StartError> {
     if removal::reason(disk).await?.is_some() {
         return Err(StartError::Removed(owner.node.0));
     }
-    marks::check_survivor(disk).await?;
+    repair_marks::check_survivor(disk).await?;
     super::check_log_is_there(disk.as_ref()).await?;
     Ok(owner)
 }

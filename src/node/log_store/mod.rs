@@ -41,6 +41,7 @@ use crate::{
 
 mod applied;
 mod change;
+pub(super) mod damaged_log;
 mod error;
 pub(super) mod remnant;
 pub(super) mod reopen;

@@ -10,7 +10,7 @@ use crate::{
     cluster::{Member, Members},
     env::Disk,
     machine::{Command, Request, version_of_command},
-    node::{replica::membership::last_members, shard::SYSTEM},
+    node::{membership::last_members, shard::SYSTEM},
     raft::{Base, Entry, Membership, Payload, Restored},
     types::{Index, LogPosition, NodeId, ShardId},
     wal::intact_records,

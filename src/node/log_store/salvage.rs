@@ -29,7 +29,7 @@ use super::{
 };
 use crate::{
     env::{Disk, rare},
-    node::{repair::damaged_log, shard::SYSTEM},
+    node::{log_store::damaged_log, shard::SYSTEM},
     raft::{Base, Entry, HardState, Restored},
     types::{LogPosition, NodeId, ShardId},
     wal::{LocatedRecord, Salvage, Wal, WalError, remove_before},

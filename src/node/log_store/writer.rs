@@ -30,19 +30,21 @@ use crate::{
     config::Limits,
     env::{
         rare,
-        task::{Receiver, Sender, oneshot, select},
+        task::{Receiver, oneshot, select},
     },
     machine::{Reader, SHARDS_MAX, since},
     node::{
-        Event, Failure, LOG_DIR, LogStore, LogStoreError,
-        log_store::reopen::LogReopener,
-        repair::damaged_log,
-        replica::{applier::LOG_PER_MEMTABLE, inputs::StageCompletion, outbox::Outbox},
-        resources::NodeResources,
+        Failure, LogStore, LogStoreError,
+        log_store::{damaged_log, reopen::LogReopener},
     },
     raft::{Base, Entry, Persist, Restored},
     types::{LogPosition, ShardId},
 };
+
+/// The log is truncated only after a flush. Entries without changes, such as reads and rejected commands, do not
+/// fill the memtable and cause none. So a checkpoint is made after this multiple of the memtable size in log
+/// bytes.
+pub(crate) const LOG_PER_MEMTABLE: usize = 2;
 
 /// A truncation is queued while there are fewer jobs than this for each replica.
 pub(crate) const JOBS_PER_REPLICA: usize = 2;
@@ -90,9 +92,9 @@ pub(crate) struct PinReport {
 
 /// The way from the log writer to a replica.
 pub(crate) struct WriterLink {
-    pub outbox: Outbox,
-    /// The replica has at most one batch in progress, so there is always room in this queue.
-    pub completions: Sender<StageCompletion>,
+    pub shard: ShardId,
+    /// Takes a batch that has become durable.
+    pub announce: Box<dyn Fn(Persist) + Send + Sync>,
     pub pin: Arc<PinReport>,
     /// The last entry that the replica is known to have applied.
     pub applied: Arc<Mutex<LogPosition>>,
@@ -120,10 +122,15 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    /// Creates the writer of a node, without replicas. Panics unless the node has opened its system group.
-    pub(crate) fn new(node: &NodeResources, store: LogStore, jobs: Receiver<WriterJob>) -> Self {
-        let limits = &node.config.limits;
-        let system = node.system.get().expect("the system group is open");
+    /// Creates the writer of a node, without replicas. `system` reads the system group.
+    pub(crate) fn new(
+        store: LogStore,
+        reopener: LogReopener,
+        jobs: Receiver<WriterJob>,
+        limits: &Limits,
+        system: Reader,
+        failure: Failure,
+    ) -> Self {
         Writer {
             store,
             jobs,
@@ -131,23 +138,17 @@ impl Writer {
             recent_segments: recent_segments(limits),
             written_bytes: 0,
             record_us: 0,
-            system: Some(system.reader.clone()),
+            system: Some(system),
             awaits_repair: false,
             closing: None,
-            failure: node.failure.clone(),
-            reopener: LogReopener {
-                node: node.config.node,
-                disk: node.environment.disk.clone(),
-                clock: node.environment.clock.clone(),
-                dir: LOG_DIR,
-                segment_bytes: limits.segment_bytes,
-            },
+            failure,
+            reopener,
         }
     }
 
     /// Adds a replica to notify.
     pub(crate) fn attach(&mut self, link: WriterLink) {
-        self.replicas.insert(link.outbox.shard, link);
+        self.replicas.insert(link.shard, link);
     }
 
     /// Runs until the log is closed, the replicas have ended or the disk fails. After a failed write or sync nothing
@@ -268,7 +269,7 @@ impl Writer {
             self.persist(&written).await?;
         }
         for (shard, persist) in written {
-            self.announce(shard, persist);
+            (self.replicas[&shard].announce)(persist);
         }
         for (shard, base) in cuts {
             if let Err(error) = self.store.compact(shard, base).await {
@@ -338,31 +339,6 @@ impl Writer {
             self.reopener.reopen(store, error, attempts, bytes).await?;
         }
         Ok(())
-    }
-
-    fn announce(&self, shard: ShardId, persist: Persist) {
-        let WriterLink {
-            outbox,
-            completions,
-            ..
-        } = &self.replicas[&shard];
-        let Persist {
-            ticket,
-            hard_state,
-            reset,
-            entries,
-            damaged,
-        } = persist;
-        outbox.observe(Event::Persisted {
-            hard_state,
-            reset: reset.map(|base| base.at),
-            entries: &entries,
-        });
-        if let Some(is_incomplete) = damaged {
-            outbox.observe_mark(is_incomplete);
-        }
-        // A closed channel means that the node is stopping.
-        let _ = completions.try_send(StageCompletion::Persisted { ticket });
     }
 }
 

@@ -1,7 +1,9 @@
 //! The applied part of the log, for an archive.
 
 use super::{group::RaftGroup, log_clock::LogClock};
-use crate::{node::repair::ConsistencyCheck, raft::Entry, rpc::StateHash, types::LogPosition};
+use crate::{
+    node::replica::repair::ConsistencyCheck, raft::Entry, rpc::StateHash, types::LogPosition,
+};
 
 /// Consecutive entries of the log that a node has applied.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -16,30 +16,31 @@ use crate::{
     machine::{Machine, MachineError, Reader, Snapshot, members_of_command},
     node::{
         Event, Failure, StartError,
-        data_dir::removal,
+        data_dir::{
+            removal,
+            repair_marks::{Doubt, Repair, RepairMarks},
+        },
+        log_store::writer::LOG_PER_MEMTABLE,
+        membership::applied_roster,
         pace::ScanPace,
-        repair::{
-            consistency_check::{self, BatchHashes},
-            marks::{Doubt, Repair, RepairMarks},
-            verification,
-        },
         replica::{
-            inputs::StageCompletion, membership::applied_roster, outbox::Outbox, waiter::Waiter,
+            inputs::StageCompletion,
+            outbox::Outbox,
+            repair::{
+                consistency_check::{self, BatchHashes},
+                verification,
+            },
+            snapshot::{
+                receiver::IncomingSnapshot,
+                sender::{self, OutgoingSnapshot, TransferResources},
+            },
         },
-        snapshot::{
-            receiver::IncomingSnapshot,
-            sender::{self, OutgoingSnapshot, TransferResources},
-        },
+        waiter::Waiter,
     },
     raft::{Base, Entry, Payload},
     rpc::{LeaderResult, SnapshotChunk, SnapshotOffer, StateHash},
     types::{Index, LogPosition, NodeId},
 };
-
-/// The log is truncated only after a flush. Entries without changes, such as reads and rejected commands, do not
-/// fill the memtable and cause none. So a checkpoint is made after this multiple of the memtable size in log
-/// bytes.
-pub(crate) const LOG_PER_MEMTABLE: usize = 2;
 
 /// The estimated size of an entry in the log without its command, in bytes.
 const ENTRY_OVERHEAD: usize = 64;

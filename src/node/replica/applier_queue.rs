@@ -1,7 +1,7 @@
 //! The replica's end of the applier's queue. The applier has one batch of entries at a time, and always room for it.
 
-use super::{applier::ApplierJob, waiter::Waiter};
-use crate::{env::task::Sender, raft::Entry};
+use super::applier::ApplierJob;
+use crate::{env::task::Sender, node::waiter::Waiter, raft::Entry};
 
 /// The input of the applier, and its condition.
 pub(crate) struct ApplierQueue {

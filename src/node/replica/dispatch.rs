@@ -10,12 +10,11 @@ use super::{
     inputs::LocalRequest,
     proposer::{Proposer, RequestStep, TOO_LARGE},
     space::ClusterSpace,
-    waiter::Waiter,
 };
 use crate::{
     env::{rare, task::oneshot},
     machine::{Caller, is_corruption_alarm, since},
-    node::describe_dispute,
+    node::{describe_dispute, waiter::Waiter},
     raft::Entry,
     rpc::{Forward, ForwardReply, LeaderRequest, LeaderResult, PeerBody},
     types::{Index, NodeId},

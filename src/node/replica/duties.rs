@@ -9,13 +9,12 @@ use super::{
     reads::Reads,
     space::ClusterSpace,
     system::SystemDuties,
-    waiter::Waiter,
 };
 use crate::{
     cluster::{AdminCommand, Roster},
     env::task::watch,
     machine::{Caller, LeaseChange, Machine},
-    node::resources::NodeResources,
+    node::{replica::resources::NodeResources, waiter::Waiter},
     rpc::LeaseRequest,
 };
 

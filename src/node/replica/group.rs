@@ -2,13 +2,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use super::{
-    applier_queue::ApplierQueue, outbox::Outbox, removal_polls::RemovalPolls, waiter::Waiter,
-};
+use super::{applier_queue::ApplierQueue, outbox::Outbox, removal_polls::RemovalPolls};
 use crate::{
     config::Limits,
-    env::Clock,
-    node::{Failure, repair::findings::Findings, shard::SYSTEM},
+    env::{Clock, Timer},
+    node::{Failure, findings::Findings, shard::SYSTEM, waiter::Waiter},
     raft::{Body, Message, Notice, NoticeBody, Raft},
     rpc::{LeaderResult, PeerBody},
     types::{Index, LogPosition, NodeId, Term},
@@ -42,15 +40,16 @@ impl RaftGroup {
         self.clock.now_us()
     }
 
-    /// Returns the time until the next tick. The data shards of a node tick at the same moments, so that they share its wake-ups and
+    /// Returns the timer of the next tick. The data shards of a node tick at the same moments, so that they share its wake-ups and
     /// its packets.
-    pub fn until_tick(&self) -> Duration {
+    pub fn tick_timer(&self) -> Timer {
         let tick_us = self.limits.tick_ms * 1_000;
-        Duration::from_micros(match self.is_system() {
-            true => tick_us,
-            // At least half a tick, also after a timer that has ended early.
-            false => tick_us * 3 / 2 - (self.now_us() + tick_us / 2) % tick_us,
-        })
+        self.clock
+            .timer(Duration::from_micros(match self.is_system() {
+                true => tick_us,
+                // At least half a tick, also after a timer that has ended early.
+                false => tick_us * 3 / 2 - (self.now_us() + tick_us / 2) % tick_us,
+            }))
     }
 
     /// Returns true if this replica exchanges the reports about its whole node: its space and its version. One does that for all.

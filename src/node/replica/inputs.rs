@@ -4,7 +4,7 @@ use super::{applied_log::AppliedEntries, inbox::InboxReceiver};
 use crate::{
     env::task::{Receiver, oneshot},
     machine::{LeaseChange, Snapshot},
-    node::repair::consistency_check::{BatchHashes, InstalledState},
+    node::replica::repair::consistency_check::{BatchHashes, InstalledState},
     raft::Base,
     rpc::{LeaderRequest, LeaderResult},
     types::{Index, LogPosition, NodeId, Revision},
@@ -24,8 +24,6 @@ pub(crate) enum LocalRequest {
         /// The time by this node's clock until which the request waits for a leader, in microseconds.
         expires_us: u64,
     },
-    /// Reports that a read found a damaged file, with the error that names it.
-    Damaged(String),
     /// Has the replicas that differ from this one replaced.
     Keep {
         /// Receives the reason why not.
@@ -64,7 +62,7 @@ impl LocalRequest {
     pub(crate) fn is_gone(&self) -> bool {
         match self {
             LocalRequest::Leader { waiter, .. } => waiter.is_closed(),
-            LocalRequest::Damaged(_) | LocalRequest::ReclaimSpace => false,
+            LocalRequest::ReclaimSpace => false,
             LocalRequest::Keep { waiter } => waiter.is_closed(),
             LocalRequest::Snapshot { waiter } => waiter.is_closed(),
             LocalRequest::Log { waiter, .. } => waiter.is_closed(),

@@ -2,11 +2,15 @@
 
 use std::sync::{Arc, atomic::Ordering};
 
-use super::{group::RaftGroup, membership::last_members};
+use super::{group::RaftGroup, inputs::StageCompletion, outbox::Outbox};
 use crate::{
     cluster::Roster,
     env::task::{Sender, watch},
-    node::log_store::writer::{JOBS_PER_REPLICA, PinReport, WriterJob},
+    node::{
+        Event,
+        log_store::writer::{JOBS_PER_REPLICA, PinReport, WriterJob},
+        membership::last_members,
+    },
     raft::{Base, Persist, Raft},
     types::{Index, ShardId},
 };
@@ -108,4 +112,25 @@ impl LogQueue {
     pub fn truncate(&self, shard: ShardId, base: Base) -> bool {
         self.jobs.try_send(WriterJob::Compact(shard, base)).is_ok()
     }
+}
+
+/// Tells a replica that its batch is durable. It has one in progress at a time, so `completions` has room.
+pub(super) fn announce(outbox: &Outbox, completions: &Sender<StageCompletion>, persist: Persist) {
+    let Persist {
+        ticket,
+        hard_state,
+        reset,
+        entries,
+        damaged,
+    } = persist;
+    outbox.observe(Event::Persisted {
+        hard_state,
+        reset: reset.map(|base| base.at),
+        entries: &entries,
+    });
+    if let Some(is_incomplete) = damaged {
+        outbox.observe_mark(is_incomplete);
+    }
+    // A closed channel means that the node is stopping.
+    let _ = completions.try_send(StageCompletion::Persisted { ticket });
 }

@@ -12,9 +12,10 @@
 //! | subject | modules |
 //! |---|---|
 //! | the stages beside the loop | `log_queue`, `applier_queue`, `applier` |
+//! | the start, and the way from the node to a replica | `recovery`, `open`, `resources`, `handle` |
 //! | requests | `dispatch`, `proposer`, `forwards`, `reads` |
-//! | followers | `commit_notice`, `snapshots`, `log_truncation`, `followers` |
-//! | faults of this replica | [`repair`](super::repair) |
+//! | followers | `commit_notice`, `snapshots`, [`snapshot`], `log_truncation`, `followers` |
+//! | faults of this replica | [`repair`] |
 //! | the node's memory, its disk and its stop | `budget`, `slow_disk`, `space`, `step_down` |
 //! | the `duties` of its group | `system`, `data_shard` |
 
@@ -39,11 +40,11 @@ use self::{
     step_down::StepDown,
 };
 use crate::{
-    env::{Timer, rare, task::select},
+    env::{rare, task::select},
     machine::Reader,
     node::{
         Event,
-        repair::{ConsistencyCheck, ReportedLosses, StateDamage, log_loss},
+        replica::repair::{ConsistencyCheck, ReportedLosses, StateDamage, log_loss},
     },
     raft::{Body, Capacity, Message, Ready},
     rpc::PeerBody,
@@ -51,38 +52,40 @@ use crate::{
 };
 
 pub(super) mod applied_log;
-pub(super) mod applier;
+mod applier;
 mod applier_queue;
 mod budget;
 mod commit_notice;
-pub(super) mod data_shard;
+mod data_shard;
 mod dispatch;
 mod duties;
 mod followers;
 mod forwards;
-pub(super) mod group;
+mod group;
+pub(super) mod handle;
 pub(super) mod inbox;
 pub(super) mod inputs;
 mod log_clock;
 mod log_queue;
 pub(super) mod log_truncation;
-pub(super) mod membership;
 pub(super) mod open;
-pub(super) mod outbox;
+mod outbox;
 mod pending;
 mod progress;
 mod proposer;
 mod reads;
 pub(super) mod recovery;
 pub(super) mod removal_polls;
-pub(super) mod sent_answers;
+mod repair;
+pub(super) mod resources;
+mod sent_answers;
 mod slow_disk;
 mod slow_writes;
+mod snapshot;
 mod snapshots;
-pub(super) mod space;
+mod space;
 mod step_down;
 mod system;
-pub(super) mod waiter;
 
 /// Maximum number of messages that are taken from each queue before Raft is asked for its output. Limits the
 /// size of a batch.
@@ -114,7 +117,7 @@ impl Replica {
     /// Runs until the node stops or fails. A node that was removed tries to transfer its leadership first, so
     /// that the others do not have to wait for an election.
     pub(super) async fn run(mut self, mut inputs: Inputs) {
-        let mut next_tick = self.tick_timer();
+        let mut next_tick = self.group.tick_timer();
         self.advance();
         while !self.group.failure.is_reported() || self.group.raft.is_transferring_leadership() {
             // The order of the branches: a flood of requests delays neither elections nor commits.
@@ -122,7 +125,7 @@ impl Replica {
                 biased;
                 () = &mut next_tick => {
                     self.tick();
-                    next_tick = self.tick_timer();
+                    next_tick = self.group.tick_timer();
                 }
                 Some(completion) = inputs.completions.recv() => self.complete(completion),
                 () = self.duties.awaited() => {}
@@ -136,10 +139,6 @@ impl Replica {
             self.drain(&mut inputs);
             self.advance();
         }
-    }
-
-    fn tick_timer(&self) -> Timer {
-        self.group.clock.timer(self.group.until_tick())
     }
 
     /// Processes the other queued messages, which then share network messages and a sync.
@@ -327,7 +326,6 @@ impl Replica {
                 expires_us,
             } => (self.dispatch()).local(request, waiter, arrived_us, expires_us),
             LocalRequest::Read { waiter } => self.reads.arrive(waiter),
-            LocalRequest::Damaged(reason) => self.damage.found(group, reason),
             LocalRequest::Keep { waiter } => _ = waiter.send(self.consistency.keep(group)),
             // If the queue is full, the dropped waiter tells the caller.
             LocalRequest::Snapshot { waiter } => {

@@ -14,8 +14,7 @@ use super::{
     group::RaftGroup,
     inbox::inbox,
     inputs::{Inputs, StageCompletion},
-    log_queue::LogQueue,
-    membership::{applied_roster, last_members},
+    log_queue::{LogQueue, announce},
     outbox::Outbox,
     progress::ProgressReports,
     proposer::Proposer,
@@ -29,18 +28,22 @@ use super::{
 use crate::{
     cluster::Roster,
     env::{
-        movable, rare,
+        Transport, movable, rare,
         task::{Receiver, Sender, Tasks, channel, watch},
     },
     machine::{Machine, Reader},
     node::{
         Event, NodeConfig,
-        data_dir::shard_dir,
+        data_dir::repair_marks::RepairMarks,
         log_store::writer::{WriterJob, WriterLink},
-        repair::{ConsistencyCheck, ReportedLosses, StateDamage, marks::RepairMarks},
-        resources::NodeResources,
-        shard::{SYSTEM, Shard},
-        snapshot::{sender::TransferResources, window::WINDOW_CHUNKS_MAX},
+        membership::{applied_roster, last_members},
+        replica::{
+            handle::Shard,
+            repair::{ConsistencyCheck, ReportedLosses, StateDamage},
+            resources::NodeResources,
+            snapshot::{sender::TransferResources, window::WINDOW_CHUNKS_MAX},
+        },
+        shard::{SYSTEM, shard_dir},
         status::StatusCell,
     },
     raft::{Raft, RaftConfig},
@@ -73,7 +76,7 @@ pub(crate) struct Pipeline {
     /// The way of the other stages to the replica loop.
     completions: Sender<StageCompletion>,
     /// The node's way to it.
-    handle: Shard,
+    pub handle: Arc<Shard>,
 }
 
 /// The tasks of a replica. They are aborted when this is dropped.
@@ -88,9 +91,10 @@ impl Pipeline {
         node: &NodeResources,
         recovered: RecoveredShard,
         log: Sender<WriterJob>,
+        transport: Arc<dyn Transport>,
     ) -> Self {
         let id = recovered.shard;
-        let (replica, applier) = assemble(node, recovered, log);
+        let (replica, applier) = assemble(node, recovered, log, transport);
         let (completions, completed) = channel(COMPLETIONS);
         let (requests, requested) = channel(rare::bound("requests to a replica", REQUESTS, 1));
         let (peers, received) = inbox(node.inbox_bytes.clone());
@@ -98,17 +102,15 @@ impl Pipeline {
         match node.system.get() {
             Some(system) => system.reader.attach_shard(id, reader),
             None => {
-                node.calls.connect(&reader);
                 let _ = node.system.set(SystemLink {
                     reader,
                     status: replica.progress.board.clone(),
                     requests: requests.clone(),
-                    relay: node.relay.clone(),
                 });
             }
         }
         Pipeline {
-            handle: Shard {
+            handle: Arc::new(Shard {
                 id,
                 requests,
                 peers,
@@ -118,7 +120,9 @@ impl Pipeline {
                 pending_roster: replica.log.pending_roster(),
                 low_on_space: replica.space.low_members(),
                 damage: replica.damage.reason(),
-            },
+                failure: node.failure.clone(),
+                clock: node.clock.clone(),
+            }),
             inputs: Inputs {
                 completions: completed,
                 peers: received,
@@ -132,24 +136,24 @@ impl Pipeline {
 
     /// Returns the log writer's way to the replica. It needs it before the replica starts.
     pub(crate) fn writer_link(&self) -> WriterLink {
+        let (outbox, completions) = (self.applier.outbox.clone(), self.completions.clone());
         WriterLink {
-            outbox: self.applier.outbox.clone(),
-            completions: self.completions.clone(),
+            shard: outbox.shard,
+            announce: Box::new(move |persist| announce(&outbox, &completions, persist)),
             pin: self.replica.log.pin_report(),
             applied: self.applier.applied.clone(),
         }
     }
 
     /// Starts the tasks.
-    pub(crate) fn start(self) -> (Shard, ReplicaTasks) {
+    pub(crate) fn start(self) -> ReplicaTasks {
         let (mut applier, mut replica_loop) = (Tasks::default(), Tasks::default());
         applier.spawn(movable(self.applier.run(self.completions)));
         replica_loop.spawn(movable(self.replica.run(self.inputs)));
-        let tasks = ReplicaTasks {
+        ReplicaTasks {
             applier,
             replica_loop,
-        };
-        (self.handle, tasks)
+        }
     }
 }
 
@@ -169,8 +173,9 @@ fn assemble(
     node: &NodeResources,
     recovered: RecoveredShard,
     log: Sender<WriterJob>,
+    transport: Arc<dyn Transport>,
 ) -> (Replica, Applier) {
-    let (config, clock) = (&node.config, &node.environment.clock);
+    let (config, clock) = (&node.config, &node.clock);
     let origin = recovered.origin(config);
     let RecoveredShard {
         shard,
@@ -180,7 +185,14 @@ fn assemble(
         doubts,
         recalled,
     } = recovered;
-    let outbox = outbox(node, shard);
+    let outbox = Outbox {
+        cluster: config.cluster,
+        node: config.node,
+        shard,
+        transport,
+        observer: node.observer.clone(),
+        answers: node.answers.clone(),
+    };
     outbox.observe(Event::Restored {
         hard_state: restored.hard_state,
         base: restored.base.at,
@@ -261,24 +273,10 @@ fn assemble(
 /// Returns the randomness of a replica. It differs between two replicas of a shard in one process: the leader would take the
 /// requests of the second one for repetitions of the first one's.
 fn replica_rng(node: &NodeResources, shard: ShardId) -> Rng {
-    let rng = node.environment.rng.fork(&shard_dir(shard));
+    let rng = node.rng.fork(&shard_dir(shard));
     match shard {
         SYSTEM => rng,
         _ => rng.fork(&node.starts.fetch_add(1, Ordering::Relaxed).to_string()),
-    }
-}
-
-fn outbox(node: &NodeResources, shard: ShardId) -> Outbox {
-    Outbox {
-        cluster: node.config.cluster,
-        node: node.config.node,
-        shard,
-        transport: match shard {
-            SYSTEM => node.environment.transport.clone(),
-            _ => node.relay.clone(),
-        },
-        observer: node.environment.observer.clone(),
-        answers: node.answers.clone(),
     }
 }
 
@@ -300,14 +298,14 @@ fn applier(
             chunk_bytes: node.config.limits.snapshot_chunk_bytes,
             applied_bytes: Arc::default(),
         },
-        disk: node.environment.disk.clone(),
+        disk: node.disk.clone(),
         jobs,
         failure: node.failure.clone(),
         returns: node.config.returns,
         history: node.config.history,
         incoming: None,
         log_base: None,
-        marks: RepairMarks::new(&node.environment.disk, outbox.shard),
+        marks: RepairMarks::new(&node.disk, outbox.shard),
         installed: 0,
         scan: Tasks::default(),
         scan_pace: node.verification_pace.clone(),

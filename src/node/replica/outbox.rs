@@ -8,10 +8,8 @@ use crate::{
     env::{Lane, Transport, rare},
     node::{
         Event, Observer,
-        replica::{
-            sent_answers::{RequestKey, SentAnswers},
-            waiter::Waiter,
-        },
+        replica::sent_answers::{RequestKey, SentAnswers},
+        waiter::Waiter,
     },
     raft::{Message, Notice},
     rpc::{

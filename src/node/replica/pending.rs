@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    node::replica::{outbox::Outbox, waiter::Waiter},
+    node::{replica::outbox::Outbox, waiter::Waiter},
     rpc::LeaderResult,
     types::{Index, LogPosition},
 };

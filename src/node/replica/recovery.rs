@@ -1,22 +1,21 @@
 //! The recovery of a replica: opens its state machine, and makes it and the log consistent with each other.
 
-use super::membership::last_members;
 use crate::{
     cluster::{ClusterOrigin, Members},
-    env::rare,
     machine::Machine,
     node::{
         LogStore, NodeConfig, StartError,
-        data_dir::{removal, shard_dir},
-        repair::{
-            consistency_check::Doubts,
-            marks::{Doubt, Repair, RepairCause, RepairMarks},
+        data_dir::{
+            reconcile::{check_gap, reconcile},
+            removal,
+            repair_marks::{Doubt, Repair, RepairCause, RepairMarks},
         },
-        resources::NodeResources,
-        shard::SYSTEM,
+        membership::last_members,
+        replica::{repair::consistency_check::Doubts, resources::NodeResources},
+        shard::{SYSTEM, shard_dir},
     },
-    raft::{Base, Entry, HardState, Membership, Persist, RecalledLog, Restored},
-    types::{Index, LogPosition, ShardId},
+    raft::{Base, Entry, Membership, Persist, RecalledLog, Restored},
+    types::{Index, ShardId},
 };
 
 /// The durable state with which a replica starts.
@@ -39,8 +38,8 @@ impl RecoveredShard {
         store: &mut LogStore,
     ) -> Result<Self, StartError> {
         node.findings.unmatched.set(shard, shard != SYSTEM);
-        let marks = RepairMarks::new(&node.environment.disk, shard);
-        let repair = marks.begin(node.environment.clock.wall_ms()).await?;
+        let marks = RepairMarks::new(&node.disk, shard);
+        let repair = marks.begin(node.clock.wall_ms()).await?;
         let restored = match repair.as_ref().map(|repair| repair.cause) {
             Some(RepairCause::Conflict) => {
                 let membership = last_membership(&restored).clone();
@@ -63,7 +62,7 @@ impl RecoveredShard {
         if machine.members().was_removed(node.config.node) {
             let error = StartError::Removed(node.config.node.0);
             if node.config.returns {
-                removal::mark(&node.environment.disk, &error.to_string()).await?;
+                removal::mark(&node.disk, &error.to_string()).await?;
             }
             return Err(error);
         }
@@ -95,7 +94,7 @@ impl RecoveredShard {
         restored: Restored,
         mut repair: Option<Repair>,
     ) -> Result<Self, StartError> {
-        let marks = RepairMarks::new(&node.environment.disk, shard);
+        let marks = RepairMarks::new(&node.disk, shard);
         let mut machine = open_machine(node, shard, &restored, &mut repair).await?;
         // The entries of a replica that was outvoted may be the cause.
         let replays =
@@ -151,7 +150,7 @@ async fn open_machine(
     log: &Restored,
     repair: &mut Option<Repair>,
 ) -> Result<Machine, StartError> {
-    let (disk, limits) = (&node.environment.disk, &node.config.limits);
+    let (disk, limits) = (&node.disk, &node.config.limits);
     let dir = shard_dir(shard);
     let open = || async {
         let opened = Machine::open_sharing(disk.clone(), &dir, limits, node.machines.clone());
@@ -174,7 +173,7 @@ async fn open_machine(
         tracing::error!("{shard}: {reason}; replacing the state by a snapshot");
         drop(opened);
         let marks = RepairMarks::new(disk, shard);
-        let (cause, wall_ms) = (RepairCause::Damage, node.environment.clock.wall_ms());
+        let (cause, wall_ms) = (RepairCause::Damage, node.clock.wall_ms());
         marks.request(&Repair { cause, reason }, wall_ms).await?;
         *repair = marks.begin(wall_ms).await?;
         opened = open().await;
@@ -225,76 +224,4 @@ fn last_membership(log: &Restored) -> &Membership {
     let mut entries = log.entries.iter().rev();
     let newest = entries.find_map(|entry| entry.payload.membership());
     newest.unwrap_or(&log.base.membership)
-}
-
-/// Errors: the state machine ends before the base of its log, because its files have lost their last changes.
-fn check_gap(shard: ShardId, base: LogPosition, machine: &Machine) -> Result<(), StartError> {
-    match machine.applied() {
-        applied if applied.index < base.index => Err(StartError::Gap {
-            shard,
-            base,
-            applied,
-        }),
-        _ => Ok(()),
-    }
-}
-
-/// Makes the log consistent with the state machine, durably.
-///
-/// The state machine is ahead of the log if the node crashed between the installation of a snapshot and the
-/// truncation of the log. The log is kept if it contains the last applied entry. Otherwise it is discarded: it
-/// is the log of a deposed leader or ends before the snapshot, and none of its entries that the state machine
-/// lacks was committed.
-pub(crate) fn reconcile(
-    shard: ShardId,
-    restored: Restored,
-    machine: &Machine,
-    store: &mut LogStore,
-) -> Result<Restored, StartError> {
-    let applied = machine.applied();
-    let Restored {
-        base: Base { at: base, .. },
-        ref entries,
-        hard_state,
-        damaged,
-        ..
-    } = restored;
-    check_gap(shard, base, machine)?;
-    let through = match applied.index - base.index {
-        0 => Some(base),
-        ahead => entries.get(ahead as usize - 1).map(|entry| entry.at),
-    };
-    if through == Some(applied) {
-        return Ok(Restored {
-            applied: applied.index,
-            ..restored
-        });
-    }
-    // The snapshot may have become durable before its term did. The node has sent no message in that term, so it
-    // has not voted.
-    let hard_state = match hard_state.term < applied.term {
-        true => HardState {
-            term: applied.term,
-            vote: None,
-        },
-        false => hard_state,
-    };
-    let base = Base {
-        at: applied,
-        membership: machine.membership().clone(),
-    };
-    rare::probe("a node restarted with a state machine ahead of its log");
-    let persist = Persist {
-        hard_state: Some(hard_state),
-        reset: Some(base.clone()),
-        ..Persist::default()
-    };
-    store.append(shard, &persist);
-    Ok(Restored {
-        hard_state,
-        base,
-        entries: Vec::new(),
-        applied: applied.index,
-        damaged,
-    })
 }

@@ -2,7 +2,7 @@
 
 use super::{applier::ApplierJob, group::RaftGroup};
 use crate::{
-    node::snapshot::schedule::SnapshotSchedule,
+    node::replica::snapshot::schedule::SnapshotSchedule,
     raft::{PeerState, PeerStatus},
     rpc::SnapshotAck,
     types::{Index, LogPosition, NodeId},

@@ -48,7 +48,8 @@ impl World {
         })
         .await?;
         self.await_shards("the split does not complete", || {
-            self.servers().all(|it| it.splitting_into().is_none())
+            self.servers()
+                .all(|it| it.sharding().splitting_into().is_none())
         })
         .await?;
         if self.slot_map().is_none() {

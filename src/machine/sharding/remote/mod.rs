@@ -10,7 +10,7 @@
 //! | `engine` | keys, ranges and all versions of a shard, for readers |
 //! | `answer` | the side of the replica |
 //!
-//! The events of these shards are fetched by their `feed`. Writes go straight to the leader (`node/remote`).
+//! The events of these shards are fetched by their `feed`. Writes go straight to the leader (`node/sharding/remote`).
 
 mod answer;
 mod codec;

@@ -1,4 +1,4 @@
-//! The interface through which readers reach the replicas on other nodes. The node implements it (`node/remote/calls`).
+//! The interface through which readers reach the replicas on other nodes. The node implements it (`node/sharding/remote/calls`).
 
 use super::{ShardAnswer, ShardQuery};
 use crate::{

@@ -1,7 +1,7 @@
 //! The intact entries of a corrupt log, which may exist nowhere else.
 
 use super::*;
-use crate::node::{log_store::remnant::Remnants, repair::damaged_log};
+use crate::node::log_store::{damaged_log, remnant::Remnants};
 
 const NODE: NodeId = NodeId(1);
 

@@ -8,7 +8,7 @@ mod members;
 mod order_check;
 mod sequencer;
 
-use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 
@@ -25,7 +25,7 @@ use crate::{
         task::{Sender, oneshot, watch},
     },
     machine::{Reader, ShardCommand, ShardOrder, ShardPlace, ShardReport},
-    node::{relay::Relay, status::StatusCell},
+    node::status::StatusCell,
     raft::{Membership, MembershipChange, PeerState, ReplicaStatus},
     rpc::{LeaderRequest, LeaderResult},
     types::{NodeId, Term},
@@ -45,7 +45,6 @@ pub(crate) struct SystemLink {
     pub reader: Reader,
     pub status: StatusCell,
     pub requests: Sender<LocalRequest>,
-    pub relay: Arc<Relay>,
 }
 
 /// The number of times that a leader without the system group gives its shard up promptly.
@@ -210,7 +209,7 @@ impl DataDuties {
         let patience_us = ticks * group.limits.tick_ms * 1_000;
         let leaderless_since_us = self.system.status.leaderless_since_us();
         let lacks_leader = leaderless_since_us.is_some_and(|us| us + patience_us < group.now_us());
-        let lacks_leader = lacks_leader || self.system.relay.is_cut_off();
+        let lacks_leader = lacks_leader || group.findings.is_cut_off.load(Relaxed);
         let doublings = self.vain_handovers.saturating_sub(PROMPT_HANDOVERS);
         let has_led_long = self.led_ticks as u64 >= ticks << doublings.min(DOUBLINGS_MAX);
         let has_timed_out = self.sequencer.take_timeout() && doublings == 0;

@@ -20,9 +20,11 @@ use crate::{
         task::{Elapsed, select, timeout, watch},
     },
     machine::{OrderedBody, Reader, ShardCommand, ShardOrder, revisions_of_command, session_index},
-    node::replica::{
-        group::RaftGroup,
-        proposer::{Proposer, RequestStep, TOO_LARGE},
+    node::{
+        replica::{
+            group::RaftGroup,
+            proposer::{Proposer, RequestStep, TOO_LARGE},
+        },
         waiter::Waiter,
     },
     rpc::LeaderResult,

@@ -29,10 +29,9 @@ use crate::{
             group::RaftGroup,
             proposer::{Proposer, RequestStep},
             space::ClusterSpace,
-            waiter::Waiter,
         },
-        resources::NodeLink,
         shard::SYSTEM,
+        waiter::Waiter,
     },
     rpc::LeaderResult,
     types::{Index, Revision, ShardId, Term},
@@ -51,7 +50,6 @@ const SHARD_TIMEOUTS: u32 = 4;
 /// The transactions of a leader between their arrival and their decision.
 pub(in crate::replica) struct Coordinator {
     reader: Reader,
-    node: NodeLink,
     /// The term in which this replica leads; `None` if it does not.
     term: Option<Term>,
     waiting: VecDeque<(ClientTxn, Waiter)>,
@@ -95,10 +93,9 @@ struct BatchDecisions {
 
 impl Coordinator {
     /// Creates the coordinator of a replica that starts.
-    pub fn new(reader: Reader, node: NodeLink) -> Self {
+    pub fn new(reader: Reader) -> Self {
         Coordinator {
             reader,
-            node,
             term: None,
             waiting: VecDeque::new(),
             waiting_bytes: 0,
@@ -263,7 +260,8 @@ impl Coordinator {
         proposer.pending.insert(at, Waiter::Local(waiter));
         let ticks = SHARD_TIMEOUTS * group.limits.election_ticks;
         let patience = Duration::from_millis(group.limits.tick_ms) * ticks;
-        let (reader, node, mut _task) = (self.reader.clone(), self.node.clone(), Tasks::default());
+        let (reader, findings) = (self.reader.clone(), group.findings.clone());
+        let mut _task = Tasks::default();
         let map = map.clone();
         _task.spawn(async move {
             let mut decisions = BatchDecisions::default();
@@ -277,10 +275,8 @@ impl Coordinator {
                 Ok(LeaderResult::NotDone(reason)) => reason,
                 _ => "the leader changed".to_owned(),
             };
-            if let Some(error) = decisions.error.take().filter(MachineError::is_damaged_file)
-                && let Some(node) = node.upgrade()
-            {
-                node.report_damage(SYSTEM, &error).await;
+            if let Some(error) = decisions.error.take().filter(MachineError::is_damaged_file) {
+                findings.report_damage(SYSTEM, &error);
             }
             let _ = done.send(decisions);
         });

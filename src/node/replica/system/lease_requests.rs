@@ -4,10 +4,12 @@ use super::leases::LeaseTimers;
 use crate::{
     env::{rare, task::oneshot},
     machine::{Command, Request},
-    node::replica::{
-        group::RaftGroup,
-        proposer::{Proposer, RequestStep},
-        reads::Reads,
+    node::{
+        replica::{
+            group::RaftGroup,
+            proposer::{Proposer, RequestStep},
+            reads::Reads,
+        },
         waiter::Waiter,
     },
     rpc::LeaseRequest,

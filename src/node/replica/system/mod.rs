@@ -14,8 +14,6 @@ mod renewal_horizon;
 mod upkeep;
 mod voters;
 
-use std::{sync::Arc, time::Duration};
-
 use bytes::Bytes;
 
 use self::{
@@ -27,20 +25,12 @@ use super::{
     proposer::{Proposer, RequestStep},
     reads::Reads,
     space::ClusterSpace,
-    waiter::Waiter,
 };
 use crate::{
     cluster::{AdminCommand, Roster},
-    env::task::{Tasks, watch},
-    machine::{Caller, ClientTxn, LeaseChange, Machine, Reader, SlotMap, since},
-    node::{
-        data_dir::marker::mark_directory,
-        expiry::expire_keys,
-        relay::Relay,
-        remote::{Calls, RemoteWrites, answer_queries},
-        resources::{NodeLink, NodeResources},
-        split::keep_shards,
-    },
+    env::task::watch,
+    machine::{Caller, ClientTxn, LeaseChange, Machine, Reader, SlotMap},
+    node::{replica::resources::NodeResources, waiter::Waiter},
     rpc::LeaseRequest,
 };
 
@@ -57,16 +47,6 @@ pub(super) struct SystemDuties {
     reader: Reader,
     /// The applied slots; `None` without data shards.
     map: Option<SlotMap>,
-    node: NodeLink,
-    relay: Arc<Relay>,
-    calls: Arc<Calls>,
-    remote_writes: Arc<RemoteWrites>,
-    /// The tasks that give the node its data shards, and serve those to others; `None` until the cluster begins to split.
-    split: Option<Tasks>,
-    /// The task that deletes overdue keys; `None` until keys can have deadlines.
-    expiry: Option<Tasks>,
-    /// The task that marks the data directory; `None` until the cluster version permits that.
-    marker: Option<Tasks>,
 }
 
 impl SystemDuties {
@@ -82,17 +62,10 @@ impl SystemDuties {
             timers: LeaseTimers::new(machine.take_lease_changes()),
             lease_requests: LeaseRequests::default(),
             upkeep: Upkeep::new(machine.reader(), roster, node),
-            coordinator: Coordinator::new(machine.reader(), node.link.clone()),
+            coordinator: Coordinator::new(machine.reader()),
             placer: Placer::new(machine.reader(), space.low_members()),
             reader: machine.reader(),
             map: machine.reader().slot_map(),
-            node: node.link.clone(),
-            relay: node.relay.clone(),
-            calls: node.calls.clone(),
-            remote_writes: node.remote_writes.clone(),
-            split: None,
-            expiry: None,
-            marker: None,
         }
     }
 
@@ -103,27 +76,6 @@ impl SystemDuties {
             self.upkeep.tick(group, proposer);
             self.coordinator.tick(group);
         }
-        if self.split.is_none()
-            && self.reader.phase().may_have_shards()
-            && self.node.upgrade().is_some()
-        {
-            let tasks = self.split.insert(Tasks::default());
-            tasks.spawn(keep_shards(self.node.clone()));
-            tasks.spawn(answer_queries(self.node.clone()));
-        }
-        if self.expiry.is_none() && self.reader.has_deadlines() && self.node.upgrade().is_some() {
-            let tasks = self.expiry.insert(Tasks::default());
-            tasks.spawn(expire_keys(self.node.clone()));
-        }
-        if self.marker.is_none()
-            && self.reader.cluster_version() >= since::MEMBER_MARKER
-            && let Some(node) = self.node.upgrade()
-            && let Ok(resources) = node.resources()
-        {
-            let disk = resources.environment.disk.clone();
-            let tasks = self.marker.insert(Tasks::default());
-            tasks.spawn(mark_directory(disk, resources.is_marked.clone()));
-        }
         self.admin.departures.tick(group, proposer);
         // Also during the first split, so that it knows the members that are down when the shards begin.
         if self.reader.phase().may_have_shards() {
@@ -131,14 +83,8 @@ impl SystemDuties {
                 .tick(group, proposer, self.admin.successor(group.now_us()));
         }
         if self.is_sharded() {
-            self.calls.tick(group.limits.election_ticks);
-            self.remote_writes.tick(group.now_us());
             self.reader.tick_watches(group.limits.election_ticks);
         }
-        let relays = self.is_sharded() && proposer.cluster_version() >= since::RELAYS;
-        let hub = group.raft.leader().filter(|_| relays);
-        let length = Duration::from_millis(group.limits.tick_ms);
-        self.relay.tick(length, hub, group.others().collect());
     }
 
     /// Returns true if the applied state has data shards.

@@ -8,12 +8,9 @@ use crate::{
     config::HistoryLimit,
     env::{rare, task::watch},
     machine::{Command, Reader, Request, permitted_version},
-    node::{
-        replica::{
-            applier::ApplierJob, group::RaftGroup, proposer::Proposer,
-            removal_polls::confirmed_followers,
-        },
-        resources::NodeResources,
+    node::replica::{
+        applier::ApplierJob, group::RaftGroup, proposer::Proposer,
+        removal_polls::confirmed_followers, resources::NodeResources,
     },
     types::Revision,
 };
@@ -58,7 +55,7 @@ impl Upkeep {
         node: &NodeResources,
     ) -> Self {
         let compaction_interval_ms = node.options.compaction_interval_ms.map(NonZero::get);
-        let after = |ms: u64| ms.saturating_add(node.environment.clock.now_us() / 1_000);
+        let after = |ms: u64| ms.saturating_add(node.clock.now_us() / 1_000);
         Upkeep {
             reader,
             roster,

@@ -1,0 +1,70 @@
+//! The frames that a node receives from its peers.
+
+use bytes::Bytes;
+
+use crate::{
+    env::Inbound,
+    node::{Node, replica::inbox::InboxMessage},
+    rpc::{ConvertError, PeerBody, PeerFrame, RelayedFrame},
+    types::NodeId,
+};
+
+impl Node {
+    fn decode(&self, from: NodeId, frame: Bytes) -> Result<PeerFrame, ConvertError> {
+        let config = &self.inner.node.config;
+        PeerFrame::decode(frame, (config.cluster, from, config.node))
+    }
+
+    fn receive(&self, from: NodeId, frame: Bytes) -> Result<(), ConvertError> {
+        let (frame_bytes, inner) = (frame.len(), &self.inner);
+        // The transport has verified the sender.
+        let passed_on = RelayedFrame::is_one(&frame).then(|| frame.clone());
+        let (mut from, mut content) = (from, self.decode(from, frame)?);
+        if let (PeerFrame::Relayed(relayed), Some(frame)) = (&content, passed_on) {
+            let relay = inner.sharding.relay();
+            if !relay.is_some_and(|relay| relay.receive(from, relayed, frame)) {
+                return Ok(());
+            }
+            from = relayed.origin;
+            content = self.decode(from, relayed.frame.clone())?;
+        }
+        if let PeerFrame::Replica(_, PeerBody::SpaceReport(_), _) = content
+            && let Some(relay) = inner.sharding.relay()
+        {
+            relay.heard(from);
+        }
+        match content {
+            // No node relays a frame twice.
+            PeerFrame::Relayed(_) => {}
+            PeerFrame::Call(call) => inner.sharding.take_call(from, call),
+            PeerFrame::Claim(claim) => self.take_claim(from, claim),
+            PeerFrame::Notice(shard, notice) => {
+                if let Some(replica) = self.replica(shard) {
+                    (replica.peers).put(InboxMessage::Notice(notice), frame_bytes);
+                }
+            }
+            PeerFrame::Replica(shard, mut body, report) => {
+                if let PeerBody::ForwardReply(reply) = body {
+                    match inner.sharding.take_reply(shard, reply) {
+                        Some(reply) => body = PeerBody::ForwardReply(reply),
+                        None => return Ok(()),
+                    }
+                }
+                if let Some(replica) = self.replica(shard) {
+                    (replica.peers).put(InboxMessage::Body { from, body, report }, frame_bytes);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Inbound for Node {
+    fn deliver(&self, from: NodeId, frame: Bytes) {
+        if let Err(error) = self.receive(from, frame)
+            && let Some(suppressed) = self.inner.warnings.permit()
+        {
+            tracing::warn!("dropped an invalid frame from {from}: {error}{suppressed}");
+        }
+    }
+}

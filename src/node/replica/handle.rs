@@ -1,0 +1,136 @@
+//! The handle by which a node reaches one of its replicas.
+
+use std::collections::BTreeSet;
+
+use super::{applied_log::AppliedEntries, inbox::Inbox, inputs::LocalRequest};
+use crate::{
+    cluster::Roster,
+    env::{
+        Clock,
+        task::{Sender, oneshot, watch},
+    },
+    machine::{Reader, ShardLeader, Snapshot},
+    node::{
+        Failure, RequestError, ShardStatus,
+        error::{interrupted, stopping},
+        status::StatusCell,
+    },
+    raft::RoleName,
+    rpc::{LeaderRequest, LeaderResult},
+    types::{LogPosition, NodeId, ShardId},
+};
+
+/// The connections from a node to the tasks of a replica.
+pub(crate) struct Shard {
+    pub id: ShardId,
+    pub requests: Sender<LocalRequest>,
+    pub peers: Inbox,
+    pub board: StatusCell,
+    pub reader: Reader,
+    pub roster: watch::Receiver<Roster>,
+    pub pending_roster: watch::Receiver<Roster>,
+    pub low_on_space: watch::Receiver<BTreeSet<NodeId>>,
+    pub damage: watch::Receiver<Option<String>>,
+    pub failure: Failure,
+    pub clock: Clock,
+}
+
+impl Shard {
+    /// Has the leader execute a request. Waits for a leader until `expires_us` by this node's clock.
+    pub async fn ask_leader(
+        &self,
+        request: LeaderRequest,
+        expires_us: u64,
+    ) -> Result<LeaderResult, RequestError> {
+        let arrived_us = self.clock.now_us();
+        let request = |waiter| LocalRequest::Leader {
+            request,
+            waiter,
+            arrived_us,
+            expires_us,
+        };
+        self.ask(request, interrupted).await
+    }
+
+    /// Waits until the replica has applied every write that was acknowledged before the call.
+    pub async fn catch_up(&self) -> Result<(), RequestError> {
+        let busy = || RequestError::Unavailable("too many reads".into());
+        self.ask(|waiter| LocalRequest::Read { waiter }, busy).await
+    }
+
+    /// Returns a snapshot of the state machine.
+    pub async fn snapshot(&self) -> Result<Snapshot, RequestError> {
+        let busy = || RequestError::Unavailable("the state machine is busy".into());
+        self.ask(|waiter| LocalRequest::Snapshot { waiter }, busy)
+            .await
+    }
+
+    /// Returns the applied entries after a position; `None` if the log does not contain it.
+    pub async fn applied_after(
+        &self,
+        after: LogPosition,
+        bytes_max: usize,
+    ) -> Result<Option<AppliedEntries>, RequestError> {
+        let request = |waiter| LocalRequest::Log {
+            after,
+            bytes_max,
+            waiter,
+        };
+        self.ask(request, stopping).await
+    }
+
+    /// Sends a request, and waits for its answer. Errors: the failure of the node, or else `unanswered`.
+    pub async fn ask<T>(
+        &self,
+        request: impl FnOnce(oneshot::Sender<T>) -> LocalRequest,
+        unanswered: fn() -> RequestError,
+    ) -> Result<T, RequestError> {
+        let (waiter, answer) = oneshot::channel();
+        self.send(request(waiter)).await?;
+        answer
+            .await
+            .or_else(|_| self.failure.check().and(Err(unanswered())))
+    }
+
+    /// Sends a request. Errors: the node has failed, or the replica has ended.
+    pub async fn send(&self, request: LocalRequest) -> Result<(), RequestError> {
+        self.failure.check()?;
+        let sent = self.requests.send(request).await;
+        sent.or_else(|_| self.failure.check().and(Err(stopping())))
+    }
+
+    /// Returns this node's estimate of the group's log time, in milliseconds.
+    pub fn log_time_ms(&self) -> u64 {
+        (self.board.log_time_ms(self.clock.now_us())).max(self.reader.log_time_ms())
+    }
+
+    /// Returns the status of the replica.
+    pub fn status(&self) -> ShardStatus {
+        ShardStatus {
+            shard: self.id,
+            roster: self.roster.borrow().clone(),
+            followers: match self.board.read().role {
+                RoleName::Leader => self.board.followers().clone(),
+                _ => Default::default(),
+            },
+            raft: self.board.read(),
+            revision: self.reader.revision(),
+            compacted: self.reader.compacted(),
+            low_on_space: self.low_on_space.borrow().clone(),
+            alarms: self.reader.settings().alarms.clone(),
+            damage: self.damage.borrow().clone(),
+            lsm: self.reader.stats(),
+        }
+    }
+
+    /// Returns the state of the replica if it leads.
+    pub fn as_leader(&self) -> Option<ShardLeader> {
+        let raft = self.board.read();
+        (raft.role == RoleName::Leader).then(|| ShardLeader {
+            term: raft.term,
+            applied: raft.applied,
+            revision: self.reader.revision(),
+            bytes: self.reader.stats().bytes(),
+        })
+    }
+}

@@ -1,0 +1,208 @@
+//! The data shards of a node: its own replicas of them, and its ways to those on other nodes.
+//!
+//! [`Sharding`] owns their state and their tasks. It sees the resources of the node and the replica of the system group, whose
+//! applied state says which replicas belong here.
+//!
+//! | module | content |
+//! |---|---|
+//! | `data_replicas` | the start and the removal of a replica |
+//! | `split` | the copy of the keys into new shards |
+//! | `placed_replicas` | the replicas that the placement gives the node |
+//! | `remote` | writes and queries to the shards that the node lacks, and its answers to others |
+//! | `relay` | the way around a broken link |
+
+mod data_replicas;
+mod placed_replicas;
+mod relay;
+mod remote;
+mod split;
+
+use std::{
+    borrow::Cow,
+    cmp::max_by_key,
+    collections::{BTreeMap, BTreeSet},
+    sync::{
+        Arc, OnceLock, Weak,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use parking_lot::{Mutex, RwLock};
+
+use self::{
+    relay::Relay,
+    remote::{Calls, QueryQueue, RemoteWrites},
+};
+use crate::{
+    env::{
+        Transport,
+        task::{Semaphore, Tasks, timeout},
+    },
+    machine::{ShardCommand, since},
+    node::{
+        replica::{handle::Shard, open::ReplicaTasks, resources::NodeResources},
+        shard::SYSTEM,
+    },
+    rpc::{LeaderRequest, LeaderResult},
+    types::{NodeId, ShardId},
+};
+
+/// The data shards of a node.
+pub struct Sharding {
+    node: Arc<NodeResources>,
+    /// The replica of the system group.
+    system: Arc<Shard>,
+    /// The replicas of data shards.
+    data: RwLock<BTreeMap<ShardId, Arc<Shard>>>,
+    /// The right to start or remove one of those.
+    change_turn: Semaphore,
+    /// The stopped replicas whose files an error has left behind.
+    half_removed: Mutex<BTreeSet<ShardId>>,
+    /// The size of what the present split has copied here, in bytes.
+    copied_bytes: AtomicU64,
+    /// The queries of other nodes, from the beginning of a split on.
+    queries: OnceLock<QueryQueue>,
+    /// The transport of data shards. It ends with the [tasks](Self::tasks), like the next two.
+    relay: Weak<Relay>,
+    /// The queries to the shards that the node lacks.
+    calls: Weak<Calls>,
+    /// The writes to them.
+    remote_writes: Weak<RemoteWrites>,
+    /// `None` once the node has stopped.
+    tasks: Mutex<Option<ShardingTasks>>,
+}
+
+/// The parts of [`Sharding`] that end when the node stops.
+struct ShardingTasks {
+    replicas: BTreeMap<ShardId, ReplicaTasks>,
+    /// The tasks that belong to no replica.
+    common: Tasks,
+    _senders: (Arc<Relay>, Arc<Calls>, Arc<RemoteWrites>),
+}
+
+impl Sharding {
+    /// Creates the data shards of a node, without replicas. Its tasks keep it alive until [`Self::stop`].
+    pub(super) fn new(
+        node: Arc<NodeResources>,
+        system: Arc<Shard>,
+        transport: Arc<dyn Transport>,
+    ) -> Arc<Sharding> {
+        let (cluster, id) = (node.config.cluster, node.config.node);
+        let seed = |label| node.rng.fork(label).next_u64();
+        let relay = Arc::new(Relay::new(id, transport));
+        let calls = Arc::new(Calls::new(cluster, id, relay.clone(), seed("calls")));
+        let writes = Arc::new(RemoteWrites::new(
+            cluster,
+            id,
+            relay.clone(),
+            seed("remote writes"),
+        ));
+        calls.connect(&system.reader);
+        Arc::new(Sharding {
+            node,
+            system,
+            data: RwLock::default(),
+            change_turn: Semaphore::new(1),
+            half_removed: Mutex::default(),
+            copied_bytes: AtomicU64::new(0),
+            queries: OnceLock::new(),
+            relay: Arc::downgrade(&relay),
+            calls: Arc::downgrade(&calls),
+            remote_writes: Arc::downgrade(&writes),
+            tasks: Mutex::new(Some(ShardingTasks {
+                replicas: BTreeMap::new(),
+                common: Tasks::default(),
+                _senders: (relay, calls, writes),
+            })),
+        })
+    }
+
+    /// Ends the tasks and the replicas at their next await.
+    pub(super) fn stop(&self) {
+        self.tasks.lock().take();
+    }
+
+    /// Ends the tasks of a node that has failed. Its replicas end by themselves, after they have handed their leadership over.
+    pub(super) fn end_tasks(&self) {
+        if let Some(tasks) = &*self.tasks.lock() {
+            tasks.common.abort();
+        }
+    }
+
+    /// Repeats what other nodes have not answered, and watches the links to them. Starts the tasks when the cluster begins to split.
+    pub(super) fn tick(self: &Arc<Self>) -> Option<()> {
+        let (system, limits) = (&self.system.reader, &self.node.config.limits);
+        if self.queries.get().is_none() && system.phase().may_have_shards() {
+            let mut tasks = self.tasks.lock();
+            let tasks = &mut tasks.as_mut()?.common;
+            tasks.spawn(self.clone().keep_shards());
+            tasks.spawn(self.clone().answer_queries());
+        }
+        let is_sharded = system.with_map(|_| ()).is_some();
+        if is_sharded {
+            self.calls.upgrade()?.tick(limits.election_ticks);
+            self.remote_writes.upgrade()?.tick(self.node.clock.now_us());
+        }
+        let relays = is_sharded && system.cluster_version() >= since::RELAYS;
+        let hub = self.system.board.read().leader.filter(|_| relays);
+        let relay = self.relay.upgrade()?;
+        relay.tick(
+            Duration::from_millis(limits.tick_ms),
+            hub,
+            self.other_members(),
+        );
+        (self.node.findings.is_cut_off).store(relay.is_cut_off(), Relaxed);
+        Some(())
+    }
+
+    /// Returns the other members, as of the latest list in the state or the log.
+    fn other_members(&self) -> Vec<NodeId> {
+        let (applied, pending) = (
+            self.system.roster.borrow(),
+            self.system.pending_roster.borrow(),
+        );
+        let latest = max_by_key(pending, applied, |roster| roster.since);
+        let members = latest.membership.members().into_iter();
+        members.filter(|member| *member != self.id()).collect()
+    }
+
+    /// Returns this node's replica of a shard. That of the system group is reached without a lock.
+    pub(super) fn replica(&self, shard: ShardId) -> Option<Cow<'_, Arc<Shard>>> {
+        match shard {
+            SYSTEM => Some(Cow::Borrowed(&self.system)),
+            _ => self.data.read().get(&shard).cloned().map(Cow::Owned),
+        }
+    }
+
+    /// Returns all replicas, that of the system group first.
+    pub(super) fn replicas(&self) -> Vec<Arc<Shard>> {
+        let data = self.data.read();
+        let all = [&self.system].into_iter().chain(data.values());
+        all.cloned().collect()
+    }
+
+    /// Returns the transport of the data shards; `None` once the node has stopped.
+    pub(super) fn relay(&self) -> Option<Arc<Relay>> {
+        self.relay.upgrade()
+    }
+
+    /// Commits a command in the system group. Returns false if that is not confirmed in time.
+    async fn commit(&self, command: ShardCommand, patience: Duration) -> bool {
+        let written = self
+            .system
+            .ask_leader(LeaderRequest::Write(command.encode()), u64::MAX);
+        matches!(
+            timeout(patience, written).await,
+            Ok(Ok(LeaderResult::Applied { .. }))
+        )
+    }
+
+    fn id(&self) -> NodeId {
+        self.node.config.node
+    }
+
+    fn election_timeout(&self) -> Duration {
+        self.node.config.limits.election_timeout()
+    }
+}

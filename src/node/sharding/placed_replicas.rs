@@ -1,0 +1,102 @@
+//! A node follows the placement: it announces its zone, starts the replicas that are placed on it, and removes the others.
+
+use std::time::Duration;
+
+use super::Sharding;
+use crate::{
+    env::{
+        rare,
+        task::{sleep, timeout},
+    },
+    machine::{PlacedShard, PlacementChange, ShardCommand},
+    node::{
+        RequestError,
+        shard::SYSTEM,
+        sharding::split::{Split, SplitStage},
+    },
+    types::ShardId,
+};
+
+/// The number of election timeouts for which a replica outlasts its membership. Other nodes may still take it for the leader, and
+/// it has to refuse their writes.
+const LINGER_TIMEOUTS: u32 = 4;
+
+/// The timeout of a request to the system group.
+const SYSTEM_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Sharding {
+    /// Returns the shards that this node is to have after a split, and lacks. A new one begins on the nodes of its parent.
+    pub(super) fn missing_shards(&self, split: &Split) -> Vec<ShardId> {
+        let roster = self.system.roster.borrow();
+        let is_learner = roster.membership.learners.contains_key(&self.id());
+        drop(roster);
+        let placed = self.shards_where(|_, it| it.nodes().contains(&self.id()));
+        let is_due = |shard: &ShardId| match (split.stage, split.map.parent(*shard)) {
+            (SplitStage::Copying, SYSTEM) => !is_learner,
+            (SplitStage::Copying, parent) => placed.contains(&parent),
+            _ => placed.contains(shard),
+        };
+        let due = split.map.all().iter().filter(is_due);
+        due.filter(|shard| self.replica(*shard).is_none()).collect()
+    }
+
+    fn shards_where(&self, holds: impl Fn(ShardId, &PlacedShard) -> bool) -> Vec<ShardId> {
+        let found = self.system.reader.with_order(|order| {
+            let all = order.placement().shards();
+            let found = all.filter(|(shard, placed)| holds(*shard, placed));
+            found.map(|(shard, _)| shard).collect()
+        });
+        found.unwrap_or_default()
+    }
+
+    /// Returns the replicas of this node that no shard counts on.
+    fn surplus_shards(&self) -> Vec<ShardId> {
+        let mut shards = self.shards_where(|shard, placed| {
+            let term = self.replica(shard).map_or(0, |it| it.board.read().term);
+            if !placed.has_left_behind(term) {
+                return placed.is_without(self.id());
+            }
+            // A former replica is the last resort while the survivor is alone, unless it has to make room for a new one.
+            let is_spare = placed.report.membership.voters.len() > 1;
+            placed.beginning_epoch().is_none()
+                && (is_spare || placed.place.nodes.contains(&self.id()))
+        });
+        let has_files = |shard| self.half_removed.lock().contains(&shard);
+        shards.retain(|shard| self.replica(*shard).is_some() || has_files(*shard));
+        shards
+    }
+
+    /// Tells the system group the zone, unless it knows it. False if that has to be tried again.
+    pub(super) async fn announce_zone(&self) -> bool {
+        let zone = self.node.options.zone.clone();
+        let is_due = self.system.reader.with_order(|order| {
+            let placement = order.placement();
+            placement.membership().contains(self.id()) && placement.zone(self.id()) != Some(&zone)
+        });
+        if is_due != Some(true) {
+            return true;
+        }
+        let command = ShardCommand::Placement(PlacementChange::Zone(self.id(), zone));
+        self.commit(command, SYSTEM_TIMEOUT).await
+    }
+
+    /// Removes the replicas that no shard counts on. False if that has to be tried again.
+    pub(super) async fn remove_surplus(&self) -> Result<bool, RequestError> {
+        let surplus = self.surplus_shards();
+        if surplus.is_empty() {
+            return Ok(true);
+        }
+        sleep(self.election_timeout() * LINGER_TIMEOUTS).await;
+        for shard in surplus {
+            // This node may be applying old entries, after which the shard has returned to it.
+            let Ok(Ok(())) = timeout(SYSTEM_TIMEOUT, self.system.catch_up()).await else {
+                return Ok(false);
+            };
+            if self.surplus_shards().contains(&shard) {
+                rare::probe("a node removed a replica that is placed elsewhere");
+                self.remove_replica(shard).await?;
+            }
+        }
+        Ok(true)
+    }
+}
