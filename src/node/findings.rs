@@ -27,7 +27,7 @@ pub fn describe_dispute(ShardId(shard): ShardId) -> String {
 pub(crate) struct Findings {
     /// Notified while the cluster needs the alarm `CORRUPT` for which no member is to blame.
     pub disagreement: Notify,
-    /// Notified when a replica has recorded that writes may be lost, which needs the alarm for this member.
+    /// Notified when a replica has recorded a loss of writes or a wrong state, which needs the alarm for this member.
     pub loss: Notify,
     /// The replicas that wait for their verification.
     pub verifying: ReplicaFlags,

@@ -79,7 +79,7 @@
 //!
 //! # Left out
 //!
-//! * The repair of one replica while the others run. Its node starts again, because only a start reads the log.
+//! * The repair of shard 0 while the data shards run. They and the gateway hold readers of its state, so its node starts again.
 //! * Resuming a snapshot after a restart of the *receiver*. Its partial tables are in no manifest, so the transfer begins
 //!   again.
 

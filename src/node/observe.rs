@@ -41,6 +41,10 @@ pub trait Observer: Send + Sync + 'static {
     #[doc(hidden)]
     fn removes_replica(&self, _: ShardId) {}
 
+    /// Records that this node is about to start its replica of a data shard again, to repair it for this finding.
+    #[doc(hidden)]
+    fn repairs_replica(&self, _: ShardId, _reason: &str) {}
+
     /// Records whether the log of a replica is marked as incomplete: after [`Event::Restored`], and after each
     /// [`Event::Persisted`] that changes the mark.
     #[doc(hidden)]

@@ -98,9 +98,9 @@ pub use record::{PAYLOAD_BYTES_MAX, Record, SegmentId};
 #[doc(hidden)]
 pub use recovery::is_own_name;
 pub use recovery::{LocatedRecord, Recovered};
-#[doc(hidden)]
-pub use salvage::intact_records;
 pub use salvage::{Salvage, remove_before};
+#[doc(hidden)]
+pub use salvage::{intact_records, read_records};
 pub use segment_pool::{RetiredFiles, SegmentRemover};
 pub use writer::Wal;
 

@@ -137,15 +137,15 @@ impl LogListing {
 }
 
 /// The records of all segments.
-struct ScanResult {
-    recovered: Recovered,
+pub(super) struct ScanResult {
+    pub recovered: Recovered,
     /// The end of the valid part of each segment; none for those after the end of the log.
     ends: Vec<u64>,
     /// The position up to which the log is known to be durable.
     durable: u64,
 }
 
-fn scan(segments: &[LoadedSegment]) -> Result<ScanResult, WalError> {
+pub(super) fn scan(segments: &[LoadedSegment]) -> Result<ScanResult, WalError> {
     let (mut recovered, mut durable) = (Recovered::default(), 0);
     let mut ends = Vec::with_capacity(segments.len());
     for (rank, segment) in segments.iter().enumerate() {

@@ -5,9 +5,9 @@
 //! if a valid record proves that the log had been durable beyond it; otherwise a crash has torn it.
 
 use super::{
-    LocatedRecord, SegmentId, WalError,
+    LocatedRecord, Recovered, SegmentId, WalError,
     record::{ALIGNMENT, HEADER_BYTES, RECORDS_BEGIN},
-    recovery::{LoadedSegment, LogListing, check_epochs, corrupt, list, load, remove},
+    recovery::{LoadedSegment, LogListing, check_epochs, corrupt, list, load, remove, scan},
 };
 use crate::env::Disk;
 
@@ -89,6 +89,11 @@ pub async fn intact_records(disk: &dyn Disk, dir: &str) -> Result<Vec<LocatedRec
     }
     let records = survey.records.into_iter();
     Ok(records.map(|(_, placed)| placed).collect())
+}
+
+/// Returns the committed records of the log in `dir`, which may be open, and changes nothing. Errors: it is corrupt.
+pub async fn read_records(disk: &dyn Disk, dir: &str) -> Result<Recovered, WalError> {
+    Ok(scan(&read_segments(disk, dir).await?)?.recovered)
 }
 
 async fn read_segments(disk: &dyn Disk, dir: &str) -> Result<Vec<LoadedSegment>, WalError> {

@@ -147,7 +147,7 @@ impl LaneBuilder {
         let us = event.us;
         match event.name.as_str() {
             "stopped" => self.change(us, LaneState::Down, self.current.term),
-            "started" | "replica-removed" => {
+            "started" | "replica-removed" | "replica-restarted" => {
                 self.change(us, LaneState::Starting, self.current.term)
             }
             "running" => self.change(us, LaneState::Running, 0),

@@ -89,7 +89,7 @@ impl RepairMarks {
         RepairMarks { disk, shard }
     }
 
-    /// Has the next start repair the replica. `wall_ms` is the present time.
+    /// Has the next start of the replica repair it. `wall_ms` is the present time.
     pub async fn request(&self, repair: &Repair, wall_ms: u64) -> DiskResult<()> {
         let is_new = self.pending().await?.is_none();
         if repair.cause != RepairCause::Damage {

@@ -75,7 +75,7 @@ pub(super) async fn recover(
     for shard in data_shards().filter(is_marked) {
         // The process that created the mark may have ended before its sync.
         disk.sync_dir("").await?;
-        store.discard(shard).await?;
+        store.discard(shard, None).await?;
         remove_state(disk, shard).await?;
         logs.remove(&shard);
     }

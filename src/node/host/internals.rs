@@ -23,7 +23,7 @@ use crate::{
 #[doc(hidden)]
 impl Node {
     /// Returns the data shards.
-    pub fn sharding(&self) -> &Sharding {
+    pub fn sharding(&self) -> &Arc<Sharding> {
         &self.inner.sharding
     }
 
@@ -191,7 +191,7 @@ impl Node {
         kept.map_err(RequestError::Invalid)
     }
 
-    /// Waits until a replica has recorded that writes may be lost. One waiter at a time.
+    /// Waits until a replica has recorded a loss of writes, or set a wrong state aside. One waiter at a time.
     pub async fn loss_recorded(&self) {
         self.inner.node.findings.loss.notified().await;
     }

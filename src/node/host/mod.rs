@@ -106,9 +106,9 @@ impl Node {
         if let Some(observer) = &self.inner.node.observer {
             observer.submitted(&command);
         }
-        let result = match shard != SYSTEM && self.inner.system.reader.is_remote(shard) {
-            true => Box::pin(self.inner.sharding.write_remote(shard, command, expires_us)).await,
-            false => (self.ask_leader(shard, LeaderRequest::Write(command), expires_us)).await,
+        let result = match shard {
+            SYSTEM => (self.ask_leader(shard, LeaderRequest::Write(command), expires_us)).await,
+            _ => self.inner.sharding.write(shard, command, expires_us).await,
         };
         result.map(WriteResult::from)
     }
@@ -323,12 +323,11 @@ impl Node {
         self.shard(shard)?.send(request).await
     }
 
-    fn replica(&self, shard: ShardId) -> Option<Cow<'_, Arc<Shard>>> {
-        self.inner.sharding.replica(shard)
+    fn shard(&self, shard: ShardId) -> Result<Cow<'_, Arc<Shard>>, RequestError> {
+        self.inner.sharding.shard(shard)
     }
 
-    fn shard(&self, shard: ShardId) -> Result<Cow<'_, Arc<Shard>>, RequestError> {
-        let unknown = || RequestError::Invalid(format!("there is no shard {}", shard.0));
-        self.replica(shard).ok_or_else(unknown)
+    fn replica(&self, shard: ShardId) -> Option<Cow<'_, Arc<Shard>>> {
+        self.inner.sharding.replica(shard)
     }
 }

@@ -86,6 +86,9 @@ impl Node {
                 sharding.clone(),
                 marked,
             ));
+            // The data shards take their revisions and their places from this replica, so the node starts again with it.
+            let failure = node.failure.clone();
+            let restart = move |reason| failure.restart(reason);
             let inner = Arc::new(NodeShared {
                 system: system.handle.clone(),
                 sharding,
@@ -94,7 +97,7 @@ impl Node {
                 tags: (node.rng.fork("tags").next_u64(), 0.into()),
                 is_marked,
                 tasks: Mutex::new(Some(NodeTasks {
-                    _system: system.start(),
+                    _system: system.start(restart),
                     _common: common,
                     transport,
                 })),

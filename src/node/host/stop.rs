@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::{
-    env::task::{oneshot, timeout},
+    env::task::timeout,
     node::{Node, log_store::writer::WriterJob},
 };
 
@@ -15,19 +15,11 @@ impl Node {
     /// recognises any damage of an acknowledged entry.
     #[doc(hidden)]
     pub async fn stop_cleanly(&self) {
-        if timeout(CLOSE_TIMEOUT, self.close_log()).await.is_err() {
+        // Nothing is acknowledged after the log writer has ended, which it may have already.
+        let closed = self.inner.node.ask_writer(WriterJob::Close);
+        if timeout(CLOSE_TIMEOUT, closed).await.is_err() {
             tracing::warn!("the log was not closed within {CLOSE_TIMEOUT:?}; stopping anyway");
         }
         self.stop();
-    }
-
-    /// Ends the log writer, so that nothing more is acknowledged. It may have ended already.
-    async fn close_log(&self) {
-        let (done, closed) = oneshot::channel();
-        if let Some(writer) = self.inner.node.writer.upgrade()
-            && writer.send(WriterJob::Close(done)).await.is_ok()
-        {
-            let _ = closed.await;
-        }
     }
 }

@@ -53,7 +53,7 @@ mod tail;
 mod tests;
 pub(super) mod writer;
 
-use change::{LogRecord, that_count};
+use change::LogRecord;
 pub use error::LogStoreError;
 use replay::Replay;
 use salvage::{Found, begin_anew, find};
@@ -151,12 +151,8 @@ impl LogStore {
         recovered: Recovered,
         dir: &str,
     ) -> Result<(LogStore, BTreeMap<ShardId, Restored>), LogStoreError> {
-        let mut replay = Replay::new(dir);
-        for placed in that_count(recovered.records) {
-            replay.record(placed)?;
-        }
         let (mut shards, mut logs) = (BTreeMap::new(), BTreeMap::new());
-        for (shard, tail, restored) in replay.finish()? {
+        for (shard, tail, restored) in Replay::all(dir, recovered)? {
             shards.insert(shard, tail);
             logs.insert(shard, restored);
         }
@@ -275,15 +271,18 @@ impl LogStore {
         })
     }
 
-    /// Discards the entries of a replica that is removed, as [`Self::forget`] does. Has no effect on a log without any.
-    pub(crate) async fn discard(&mut self, shard: ShardId) -> Result<(), LogStoreError> {
-        match self.shards.get(&shard).filter(|tail| tail.last.index > 0) {
-            Some(tail) => self
-                .forget(shard, tail.base.membership.clone())
-                .await
-                .map(drop),
-            None => Ok(()),
-        }
+    /// Discards the entries of a stopped replica, as [`Self::forget`] does; without `members` it keeps those of its base. Has no
+    /// effect on a log without entries.
+    pub(crate) async fn discard(
+        &mut self,
+        shard: ShardId,
+        members: Option<Membership>,
+    ) -> Result<(), LogStoreError> {
+        let Some(tail) = self.shards.get(&shard).filter(|tail| tail.last.index > 0) else {
+            return Ok(());
+        };
+        let members = members.unwrap_or_else(|| tail.base.membership.clone());
+        self.forget(shard, members).await.map(drop)
     }
 
     /// Returns the shards with entries before the newest `segments`, each with the last such entry.

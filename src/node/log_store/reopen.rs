@@ -13,10 +13,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use super::{LogStore, LogStoreError};
+use super::{LogStore, LogStoreError, replay::Replay};
 use crate::{
     env::{Clock, Disk, rare, space_of},
-    types::NodeId,
+    raft::Restored,
+    types::{NodeId, ShardId},
+    wal::read_records,
 };
 
 /// The time between two checks of the free space.
@@ -60,6 +62,15 @@ impl LogReopener {
             result = self.open(store).await;
         }
         Ok(())
+    }
+
+    /// Reads the log of a shard whose replica has stopped, while the others continue. All batches must be committed. `None` if
+    /// the files do not have what was written: only an opening can salvage them.
+    pub(super) async fn read(&self, store: &LogStore, shard: ShardId) -> Option<Restored> {
+        let records = read_records(self.disk.as_ref(), self.dir).await.ok()?;
+        let mut logs = Replay::all(self.dir, records).ok()?;
+        let (_, tail, restored) = logs.find(|(id, ..)| *id == shard)?;
+        (tail.head() == store.shards.get(&shard)?.head()).then_some(restored)
     }
 
     async fn open(&self, store: &mut LogStore) -> Result<(), LogStoreError> {

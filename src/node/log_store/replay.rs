@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use super::{
     LogStoreError,
-    change::LogRecord,
+    change::{LogRecord, that_count},
     tail::{LogHead, Tail},
 };
 use crate::{
     raft::{Base, Entry, Restored},
     types::{Index, ShardId},
-    wal::{LocatedRecord, SegmentId},
+    wal::{LocatedRecord, Recovered, SegmentId},
 };
 
 /// The logs of all shards, as far as their records have been replayed.
@@ -39,6 +39,18 @@ impl Replay {
             dir: dir.to_owned(),
             shards: BTreeMap::new(),
         }
+    }
+
+    /// Returns the logs that the records of an intact log in `dir` yield.
+    pub(super) fn all(
+        dir: &str,
+        recovered: Recovered,
+    ) -> Result<impl Iterator<Item = (ShardId, Tail, Restored)>, LogStoreError> {
+        let mut replay = Replay::new(dir);
+        for placed in that_count(recovered.records) {
+            replay.record(placed)?;
+        }
+        replay.finish()
     }
 
     /// Replays the next record.

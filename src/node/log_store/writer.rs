@@ -37,7 +37,7 @@ use crate::{
         Failure, LogStore, LogStoreError,
         log_store::{damaged_log, reopen::LogReopener},
     },
-    raft::{Base, Entry, Persist, Restored},
+    raft::{Base, Entry, Membership, Persist, Restored},
     types::{LogPosition, ShardId},
 };
 
@@ -73,10 +73,13 @@ pub(crate) enum WriterJob {
     CopyForward(ShardId, Vec<Entry>),
     /// Returns the empty log of a replica that is to start. It begins at this base, unless it exists.
     Create(ShardId, Base, oneshot::Sender<Restored>),
+    /// Returns the log of a replica that has stopped for a repair, and its last applied entry. The sender is dropped if the log
+    /// cannot be read.
+    Read(ShardId, oneshot::Sender<(Restored, LogPosition)>),
     /// Adds a replica to notify.
     Attach(WriterLink),
-    /// Discards the entries of a replica that has stopped, durably.
-    Discard(ShardId, oneshot::Sender<()>),
+    /// Discards the entries of a replica that has stopped, durably. It keeps this membership, or else that of its base.
+    Discard(ShardId, Option<Membership>, oneshot::Sender<()>),
     /// Commits a proof for all batches, and ends the writer. The sender is dropped then.
     Close(oneshot::Sender<()>),
 }
@@ -253,7 +256,7 @@ impl Writer {
     async fn write(&mut self, batch: Vec<WriterJob>) -> Result<(), LogStoreError> {
         let (mut written, mut cuts) = (Vec::new(), Vec::new());
         let (mut created, mut discarded) = (Vec::new(), Vec::new());
-        let mut copies = Vec::new();
+        let (mut copies, mut reads) = (Vec::new(), Vec::new());
         for job in batch {
             match job {
                 WriterJob::Persist(shard, persist) => written.push((shard, persist)),
@@ -261,7 +264,8 @@ impl Writer {
                 WriterJob::CopyForward(shard, entries) => copies.push((shard, entries)),
                 WriterJob::Create(shard, base, done) => created.push((shard, base, done)),
                 WriterJob::Attach(link) => self.attach(link),
-                WriterJob::Discard(shard, done) => discarded.push((shard, done)),
+                WriterJob::Read(shard, done) => reads.push((shard, done)),
+                WriterJob::Discard(shard, members, done) => discarded.push((shard, members, done)),
                 WriterJob::Close(done) => self.closing = Some(done),
             }
         }
@@ -287,8 +291,16 @@ impl Writer {
         for (shard, base, done) in created {
             let _ = done.send(self.create(shard, &base).await?);
         }
-        for (shard, done) in discarded {
-            self.discard(shard).await?;
+        for (shard, done) in reads {
+            // A truncation may not be committed yet.
+            self.persist(&[]).await?;
+            let log = self.reopener.read(&self.store, shard).await;
+            if let Some((log, replica)) = log.zip(self.replicas.get(&shard)) {
+                let _ = done.send((log, *replica.applied.lock()));
+            }
+        }
+        for (shard, members, done) in discarded {
+            self.discard(shard, members).await?;
             let _ = done.send(());
         }
         for (shard, index) in self.store.pinned(self.recent_segments) {
@@ -314,10 +326,14 @@ impl Writer {
     }
 
     /// Discards the entries of a shard, as soon as there is space to record that.
-    async fn discard(&mut self, shard: ShardId) -> Result<(), LogStoreError> {
+    async fn discard(
+        &mut self,
+        shard: ShardId,
+        members: Option<Membership>,
+    ) -> Result<(), LogStoreError> {
         self.replicas.remove(&shard);
         let (store, mut attempts) = (&mut self.store, 0);
-        while let Err(error) = store.discard(shard).await {
+        while let Err(error) = store.discard(shard, members.clone()).await {
             self.reopener.reopen(store, error, attempts, 0).await?;
             attempts += 1;
         }

@@ -67,7 +67,7 @@ pub(crate) enum ApplierJob {
     Flush(Index),
     /// Reclaims the space of deleted keys and compacted revisions; with more effort if true.
     ReclaimSpace(bool),
-    /// Has the replica repaired at the next start, and ends the node's service.
+    /// Marks the replica, which then starts again and is repaired.
     Repair(Repair),
     /// Keeps the evidence of lost writes, with this description, and marks the node for the alarm.
     RecordLoss(String),
@@ -111,8 +111,8 @@ pub(crate) struct Applier {
 }
 
 impl Applier {
-    /// Runs until the replica has ended or the state machine fails.
-    pub(crate) async fn run(mut self, done: Sender<StageCompletion>) {
+    /// Runs until the replica has ended or the state machine fails. Calls `restart` with the finding once the replica is marked for a repair.
+    pub(crate) async fn run(mut self, done: Sender<StageCompletion>, restart: impl FnOnce(String)) {
         self.machine.share_values_with_log();
         while let Some(job) = self.jobs.recv().await {
             let result = match job {
@@ -143,7 +143,7 @@ impl Applier {
                     let reclaimed = self.machine.reclaim_space(is_urgent).await;
                     reclaimed.map(|()| None)
                 }
-                ApplierJob::Repair(repair) => return self.restart_for(repair).await,
+                ApplierJob::Repair(repair) => return self.restart_for(repair, restart).await,
                 ApplierJob::RecordLoss(reason) => Ok(Some(self.record_loss(&reason).await)),
                 // A later snapshot needs its own verification.
                 ApplierJob::MarkVerified(index) if index < self.installed => Ok(None),
@@ -172,7 +172,7 @@ impl Applier {
                     let is_blocked = true;
                     let damaged = StageCompletion::StateDamaged { reason, is_blocked };
                     let _ = done.send(damaged).await;
-                    return self.await_replacement(&done).await;
+                    return self.await_replacement(&done, restart).await;
                 }
                 Err(error) => {
                     self.failure
@@ -259,11 +259,11 @@ impl Applier {
         }
     }
 
-    /// Has the replica repaired at the next start, and ends the node's service.
-    async fn restart_for(&self, repair: Repair) {
+    /// Marks the replica, and has it start again.
+    async fn restart_for(&self, repair: Repair, restart: impl FnOnce(String)) {
         let wall_ms = self.scan_pace.clock.wall_ms();
         match self.marks.request(&repair, wall_ms).await {
-            Ok(()) => self.failure.restart(repair.reason),
+            Ok(()) => restart(repair.reason),
             Err(error) => self.failure.report(format!("{}; {error}", repair.reason)),
         }
     }
@@ -282,10 +282,14 @@ impl Applier {
     }
 
     /// Discards all jobs for the state machine until it is replaced.
-    async fn await_replacement(mut self, done: &Sender<StageCompletion>) {
+    async fn await_replacement(
+        mut self,
+        done: &Sender<StageCompletion>,
+        restart: impl FnOnce(String),
+    ) {
         while let Some(job) = self.jobs.recv().await {
             match job {
-                ApplierJob::Repair(repair) => return self.restart_for(repair).await,
+                ApplierJob::Repair(repair) => return self.restart_for(repair, restart).await,
                 ApplierJob::RecordLoss(reason) => {
                     let _ = done.send(self.record_loss(&reason).await).await;
                 }

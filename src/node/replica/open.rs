@@ -145,10 +145,10 @@ impl Pipeline {
         }
     }
 
-    /// Starts the tasks.
-    pub(crate) fn start(self) -> ReplicaTasks {
+    /// Starts the tasks. `restart` receives the finding for which the replica has to start again.
+    pub(crate) fn start(self, restart: impl FnOnce(String) + Send + 'static) -> ReplicaTasks {
         let (mut applier, mut replica_loop) = (Tasks::default(), Tasks::default());
-        applier.spawn(movable(self.applier.run(self.completions)));
+        applier.spawn(movable(self.applier.run(self.completions, restart)));
         replica_loop.spawn(movable(self.replica.run(self.inputs)));
         ReplicaTasks {
             applier,

@@ -10,6 +10,7 @@ use crate::{
             removal,
             repair_marks::{Doubt, Repair, RepairCause, RepairMarks},
         },
+        log_store::writer::WriterJob,
         membership::last_members,
         replica::{repair::consistency_check::Doubts, resources::NodeResources},
         shard::{SYSTEM, shard_dir},
@@ -72,6 +73,32 @@ impl RecoveredShard {
             None => *restored = reconcile(shard, std::mem::take(restored), machine, store)?,
         }
         Ok(recovered)
+    }
+
+    /// Opens a data replica that has stopped for a repair, while the other replicas run. `None` if that needs a start of the node.
+    pub(crate) async fn reopen(node: &NodeResources, shard: ShardId) -> Option<Self> {
+        let read = node.ask_writer(|done| WriterJob::Read(shard, done));
+        let (mut restored, applied) = read.await.ok()?;
+        let marks = RepairMarks::new(&node.disk, shard);
+        let repair = marks.begin(node.clock.wall_ms()).await.ok()??;
+        if repair.cause == RepairCause::Conflict {
+            let members = Some(last_membership(&restored).clone());
+            let discarded = node.ask_writer(|done| WriterJob::Discard(shard, members, done));
+            discarded.await.ok()?;
+            let emptied = node.ask_writer(|done| WriterJob::Create(shard, Base::default(), done));
+            restored = emptied.await.ok()?;
+        }
+        let is_reopened = !restored.base.membership.is_empty();
+        let recovered = RecoveredShard::beside_log(node, shard, restored, Some(repair));
+        let recalled = RecalledLog {
+            lost_end: None,
+            commit: Some(applied),
+            is_reopened,
+        };
+        Some(RecoveredShard {
+            recalled,
+            ..recovered.await.ok()?
+        })
     }
 
     /// Opens a replica whose log has no entries.

@@ -5,11 +5,12 @@ use std::sync::{Arc, OnceLock, atomic::AtomicU64};
 use crate::{
     env::{
         Clock, Disk,
-        task::{WeakSender, watch},
+        task::{WeakSender, oneshot, watch},
     },
     machine::MachineResources,
     node::{
-        Environment, Failure, NodeConfig, NodeOptions, Observer, SpaceStatus,
+        Environment, Failure, NodeConfig, NodeOptions, Observer, RequestError, SpaceStatus,
+        error::interrupted,
         findings::Findings,
         log_store::writer::WriterJob,
         pace::ScanPace,
@@ -83,5 +84,16 @@ impl NodeResources {
             starts: AtomicU64::new(0),
             system: OnceLock::new(),
         }
+    }
+
+    /// Has the log writer do a job, and returns its result.
+    pub async fn ask_writer<T>(
+        &self,
+        job: impl FnOnce(oneshot::Sender<T>) -> WriterJob,
+    ) -> Result<T, RequestError> {
+        let (done, result) = oneshot::channel();
+        let log = self.writer.upgrade().ok_or_else(interrupted)?;
+        log.send(job(done)).await.map_err(|_| interrupted())?;
+        result.await.map_err(|_| interrupted())
     }
 }

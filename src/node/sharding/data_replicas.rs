@@ -1,18 +1,24 @@
-//! The start and the removal of data shards' replicas, while the node and its other replicas run.
+//! The start, the repair and the removal of data shards' replicas, while the node and its other replicas run.
 //!
-//! Both last beyond a restart of the node (`data_dir/replicas`), and may be repeated. One of them is in progress at a time.
+//! A start and a removal last beyond a restart of the node (`data_dir/replicas`), and may be repeated. One change is in
+//! progress at a time.
 
-use std::fmt::Display;
+use std::{
+    fmt::Display,
+    sync::{Arc, Weak},
+};
 
 use super::Sharding;
 use crate::{
-    env::task::{Sender, oneshot},
+    env::{rare, task::Sender},
     node::{
         RequestError,
-        data_dir::replicas,
+        data_dir::{repair_marks, replicas},
         error::interrupted,
         log_store::writer::WriterJob,
-        replica::{open::Pipeline, recovery::RecoveredShard, resources::NodeResources},
+        replica::{
+            handle::Shard, open::Pipeline, recovery::RecoveredShard, resources::NodeResources,
+        },
     },
     raft::{Base, Membership},
     types::ShardId,
@@ -23,7 +29,7 @@ impl Sharding {
     /// for a replica that joins later. A replica that was removed here does not found its group again: it has no entries, and
     /// does not vote until a leader has restored them.
     pub(super) async fn open_replica(
-        &self,
+        self: &Arc<Self>,
         shard: ShardId,
         founders: Membership,
     ) -> Result<(), RequestError> {
@@ -47,17 +53,30 @@ impl Sharding {
     }
 
     /// Starts a replica whose log has no entries after `base`, and whose state machine is there.
-    pub(super) async fn run_replica(&self, shard: ShardId, base: Base) -> Result<(), RequestError> {
-        let restored = ask_writer(&self.node, |done| WriterJob::Create(shard, base, done)).await?;
+    pub(super) async fn run_replica(
+        self: &Arc<Self>,
+        shard: ShardId,
+        base: Base,
+    ) -> Result<(), RequestError> {
+        let restored = self
+            .node
+            .ask_writer(|done| WriterJob::Create(shard, base, done))
+            .await?;
         let recovered = RecoveredShard::create(&self.node, shard, restored).await;
         self.node.findings.forget(shard);
+        self.launch(recovered.map_err(failed(shard))?).await?;
+        tracing::info!("{shard}: started a replica");
+        Ok(())
+    }
+
+    /// Starts a recovered replica beside the running ones.
+    async fn launch(self: &Arc<Self>, recovered: RecoveredShard) -> Result<(), RequestError> {
         let log = self.node.writer.upgrade().ok_or_else(interrupted)?;
-        let pipeline = self.assemble(recovered.map_err(failed(shard))?, log.clone());
+        let pipeline = self.assemble(recovered, log.clone());
         let pipeline = pipeline.ok_or_else(interrupted)?;
         let attached = log.send(WriterJob::Attach(pipeline.writer_link())).await;
         attached.map_err(|_| interrupted())?;
         self.start(pipeline);
-        tracing::info!("{shard}: started a replica");
         Ok(())
     }
 
@@ -71,12 +90,56 @@ impl Sharding {
     }
 
     /// Starts a replica that the log writer knows, unless the node has stopped.
-    pub(crate) fn start(&self, pipeline: Pipeline) {
+    pub(crate) fn start(self: &Arc<Self>, pipeline: Pipeline) {
+        let (sharding, handle) = (self.clone(), pipeline.handle.clone());
+        let replica = Arc::downgrade(&handle);
+        let restart = move |reason| {
+            if let Some(tasks) = sharding.tasks.lock().as_mut() {
+                tasks.common.spawn(sharding.clone().repair(replica, reason));
+            }
+        };
         if let Some(tasks) = self.tasks.lock().as_mut() {
-            let handle = pipeline.handle.clone();
-            tasks.replicas.insert(handle.id, pipeline.start());
+            tasks.replicas.insert(handle.id, pipeline.start(restart));
             self.data.write().insert(handle.id, handle);
         }
+    }
+
+    /// Starts a marked replica again, with an empty state. Its old handle stays until then, so that it never counts as missing.
+    async fn repair(self: Arc<Self>, replica: Weak<Shard>, reason: String) {
+        let (node, _turn) = (&self.node, self.change_turn.acquire().await);
+        // It may have been removed meanwhile.
+        let is_present =
+            |old: &Arc<Shard>| self.replica(old.id).is_some_and(|it| Arc::ptr_eq(&it, old));
+        let Some(replica) = replica.upgrade().filter(is_present) else {
+            return;
+        };
+        tracing::error!("{reason}; this replica starts again");
+        if let Some(observer) = &node.observer {
+            observer.repairs_replica(replica.id, &reason);
+        }
+        self.stop_replica(&replica).await;
+        node.findings.unmatched.set(replica.id, true);
+        if let Some(recovered) = RecoveredShard::reopen(node, replica.id).await
+            && self.launch(recovered).await.is_ok()
+        {
+            rare::probe("a data shard was repaired while its node ran");
+            if let Ok(true) = repair_marks::is_unreported(&node.disk).await {
+                node.findings.loss.notify_one();
+            }
+        } else {
+            // The start salvages the log, or names the obstacle.
+            node.failure.restart(reason);
+        }
+    }
+
+    /// Ends the tasks of a replica. Afterwards it sends no message, and uses no file.
+    async fn stop_replica(&self, replica: &Shard) {
+        self.system.reader.detach_shard(replica.id);
+        let running = (self.tasks.lock().as_mut()).and_then(|it| it.replicas.remove(&replica.id));
+        if let Some(running) = running {
+            running.stop(&replica.reader).await;
+        }
+        self.node.findings.forget(replica.id);
     }
 
     /// Stops this node's replica of a data shard, if there is one, and removes its data. Its term and vote stay. The node
@@ -89,12 +152,9 @@ impl Sharding {
         }
         // First: a replica that has stopped can continue only after a restart of the node, which reads its log.
         replicas::mark(disk, shard).await.map_err(failed(shard))?;
-        let handle = self.data.write().remove(&shard);
-        self.system.reader.detach_shard(shard);
-        let running = (self.tasks.lock().as_mut()).and_then(|it| it.replicas.remove(&shard));
-        if let (Some(handle), Some(running)) = (handle, running) {
-            running.stop(&handle.reader).await;
-            node.findings.forget(shard);
+        let replica = self.data.write().remove(&shard);
+        if let Some(replica) = replica {
+            self.stop_replica(&replica).await;
             tracing::info!("{shard}: stopped the replica; removing its data");
         }
         self.half_removed.lock().insert(shard);
@@ -106,20 +166,10 @@ impl Sharding {
 
 /// Discards the entries and the files of a marked replica that does not run.
 pub(super) async fn discard(node: &NodeResources, shard: ShardId) -> Result<(), RequestError> {
-    ask_writer(node, |done| WriterJob::Discard(shard, done)).await?;
+    node.ask_writer(|done| WriterJob::Discard(shard, None, done))
+        .await?;
     let removed = replicas::remove_state(&node.disk, shard).await;
     removed.map_err(failed(shard))
-}
-
-/// Has the log writer do a job, and returns its result.
-pub(super) async fn ask_writer<T>(
-    node: &NodeResources,
-    job: impl FnOnce(oneshot::Sender<T>) -> WriterJob,
-) -> Result<T, RequestError> {
-    let (done, result) = oneshot::channel();
-    let log = node.writer.upgrade().ok_or_else(interrupted)?;
-    log.send(job(done)).await.map_err(|_| interrupted())?;
-    result.await.map_err(|_| interrupted())
 }
 
 pub(super) fn failed<E: Display>(shard: ShardId) -> impl Fn(E) -> RequestError {

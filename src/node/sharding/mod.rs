@@ -5,7 +5,7 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `data_replicas` | the start and the removal of a replica |
+//! | `data_replicas` | the start, the repair and the removal of a replica |
 //! | `split` | the copy of the keys into new shards |
 //! | `placed_replicas` | the replicas that the placement gives the node |
 //! | `remote` | writes and queries to the shards that the node lacks, and its answers to others |
@@ -28,6 +28,7 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
 use self::{
@@ -41,6 +42,7 @@ use crate::{
     },
     machine::{ShardCommand, since},
     node::{
+        RequestError,
         replica::{handle::Shard, open::ReplicaTasks, resources::NodeResources},
         shard::SYSTEM,
     },
@@ -175,6 +177,12 @@ impl Sharding {
         }
     }
 
+    /// Returns this node's replica of a shard. Errors: it has none.
+    pub(super) fn shard(&self, shard: ShardId) -> Result<Cow<'_, Arc<Shard>>, RequestError> {
+        let unknown = || RequestError::Invalid(format!("there is no shard {}", shard.0));
+        self.replica(shard).ok_or_else(unknown)
+    }
+
     /// Returns all replicas, that of the system group first.
     pub(super) fn replicas(&self) -> Vec<Arc<Shard>> {
         let data = self.data.read();
@@ -185,6 +193,29 @@ impl Sharding {
     /// Returns the transport of the data shards; `None` once the node has stopped.
     pub(super) fn relay(&self) -> Option<Arc<Relay>> {
         self.relay.upgrade()
+    }
+
+    /// Has the leader of a data shard commit a command. Waits for a leader until `expires_us`.
+    pub(super) async fn write(
+        &self,
+        shard: ShardId,
+        command: Bytes,
+        expires_us: u64,
+    ) -> Result<LeaderResult, RequestError> {
+        if self.system.reader.is_remote(shard) {
+            return Box::pin(self.write_remote(shard, command, expires_us)).await;
+        }
+        let replica = self.shard(shard)?;
+        let result = replica
+            .ask_leader(LeaderRequest::Write(command), expires_us)
+            .await;
+        let reason = || "its replica on this node has stopped, for a repair or a move".into();
+        match result {
+            Err(_) if self.tasks.lock().is_none() => result,
+            Err(RequestError::Unavailable(_)) => Ok(LeaderResult::NotDone(reason())),
+            Err(RequestError::Unknown(_)) => Ok(LeaderResult::Unknown(reason())),
+            _ => result,
+        }
     }
 
     /// Commits a command in the system group. Returns false if that is not confirmed in time.

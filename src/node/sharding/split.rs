@@ -25,7 +25,7 @@ use crate::{
         },
         log_store::writer::WriterJob,
         shard::{SYSTEM, owner_of_file, shard_dir},
-        sharding::data_replicas::{ask_writer, discard, failed},
+        sharding::data_replicas::{discard, failed},
     },
     raft::{Aim, Base, Membership},
     types::ShardId,
@@ -104,7 +104,7 @@ impl Sharding {
 
 impl SplitProgress {
     /// Does a round of copying, or starts the replicas that are missing. False if that has to be repeated.
-    async fn step(&mut self, sharding: &Sharding) -> Result<bool, RequestError> {
+    async fn step(&mut self, sharding: &Arc<Sharding>) -> Result<bool, RequestError> {
         let Some(split) = sharding.last_split() else {
             return self.abandon(sharding).await.map(|()| true);
         };
@@ -134,7 +134,7 @@ impl SplitProgress {
     /// Takes the next step for the missing shards that have one parent. False if they wait for it, beyond the stage of the split.
     async fn serve(
         &mut self,
-        sharding: &Sharding,
+        sharding: &Arc<Sharding>,
         split: &Split,
         parent: ShardId,
         shards: Vec<ShardId>,
@@ -181,7 +181,7 @@ impl SplitProgress {
     /// Creates the empty copies.
     async fn begin(
         &mut self,
-        sharding: &Sharding,
+        sharding: &Arc<Sharding>,
         map: &SlotMap,
         parent: ShardId,
         shards: Vec<ShardId>,
@@ -199,10 +199,9 @@ impl SplitProgress {
             replicas::mark(disk, shard).await.map_err(failed(shard))?;
             discard(resources, shard).await?;
             // A state without a log would stop the next start.
-            ask_writer(resources, |done| {
-                WriterJob::Create(shard, Base::default(), done)
-            })
-            .await?;
+            resources
+                .ask_writer(|done| WriterJob::Create(shard, Base::default(), done))
+                .await?;
             let place = (disk.clone(), &shard_dir(shard)[..]);
             let opened = seeds.open(shard, place, limits, &resources.machines).await;
             opened.map_err(failed(shard))?;
@@ -212,7 +211,7 @@ impl SplitProgress {
 
     async fn copy(
         &mut self,
-        sharding: &Sharding,
+        sharding: &Arc<Sharding>,
         parent: ShardId,
         snapshot: Snapshot,
     ) -> Result<(), RequestError> {
@@ -228,7 +227,7 @@ impl SplitProgress {
     }
 
     /// Tells the system group that the copies are current, if the round that began at this time says so.
-    async fn report(&mut self, sharding: &Sharding, began_us: u64) {
+    async fn report(&mut self, sharding: &Arc<Sharding>, began_us: u64) {
         let now_us = sharding.node.clock.now_us();
         let since = |us: u64| Duration::from_micros(now_us - us);
         let patience = match sharding.is_replacing_a_voter() {
@@ -264,7 +263,7 @@ impl SplitProgress {
     /// Makes the copies of a parent complete states, and starts their replicas.
     async fn start_replicas(
         &mut self,
-        sharding: &Sharding,
+        sharding: &Arc<Sharding>,
         parent: ShardId,
         seed: bytes::Bytes,
     ) -> Result<(), RequestError> {
@@ -297,7 +296,7 @@ impl SplitProgress {
 
     async fn discard_copies(
         &mut self,
-        sharding: &Sharding,
+        sharding: &Arc<Sharding>,
         parent: ShardId,
     ) -> Result<(), RequestError> {
         for shard in self.close_copies(parent).await {
@@ -307,7 +306,7 @@ impl SplitProgress {
     }
 
     /// Removes all copies. All are closed, also after an error.
-    async fn abandon(&mut self, sharding: &Sharding) -> Result<(), RequestError> {
+    async fn abandon(&mut self, sharding: &Arc<Sharding>) -> Result<(), RequestError> {
         let mut result = Ok(());
         while let Some(&parent) = self.copies.keys().next() {
             result = result.and(self.discard_copies(sharding, parent).await);

@@ -101,6 +101,12 @@ async fn a_wrong_value_is_found_and_replaced() {
         let mut cluster = falsified(&format!("wrong-value-{shards}"), shards).await;
         cluster.restart(0);
         assert_repaired(&cluster).await;
+        let has_restarted = cluster.log(0).contains("this node stops serving");
+        assert_eq!(
+            has_restarted,
+            shards == 1,
+            "a data shard starts again alone"
+        );
     }
 }
 

@@ -157,6 +157,20 @@ impl Observer for ProcessObserver {
         }
     }
 
+    fn repairs_replica(&self, shard: ShardId, reason: &str) {
+        if let Some(world) = self.world() {
+            let detail =
+                || json!({ "shard": shard.0, "text": "restarts its replica for a repair" });
+            world.note(
+                EventSource::Node(self.node),
+                "replica-restarted",
+                &[],
+                detail,
+            );
+            world.replica_repairs(self.node, reason);
+        }
+    }
+
     fn removes_replica(&self, shard: ShardId) {
         let Some(world) = self.world() else {
             return;

@@ -5,7 +5,7 @@
 //!
 //! 1. If it leads, it transfers its leadership: first to the most suitable voter, then to each in turn. The successor
 //!    may be damaged too, and would always pass it back.
-//! 2. When another node leads, it marks its data directory and starts again (`data_dir/repair_marks`).
+//! 2. When another node leads, it is marked in the data directory, and starts again (`data_dir/repair_marks`).
 //! 3. It starts with its log and an empty state machine, and requests a snapshot from the leader. Until that is
 //!    installed it votes and acknowledges entries, but applies none, accepts no requests as a leader, and serves
 //!    no reads.

@@ -133,6 +133,18 @@ impl World {
         }
     }
 
+    /// Handles a data replica that starts again to have its state replaced: a violation, unless its process could have ended for that.
+    pub(in crate::world) fn replica_repairs(&self, node: NodeId, reason: &str) {
+        match self.excuse(node, reason) {
+            Some(Excuse::Quarantine) => self.saw("a diverged replica was quarantined"),
+            Some(_) => {}
+            None => self.report(Violation::new(
+                "PAN",
+                format!("{node} repairs a replica: {reason}"),
+            )),
+        }
+    }
+
     /// Returns the violation of a running node that stopped serving without an excuse. With an excuse, the
     /// consequence follows when its process ends.
     pub(crate) fn unexcused_failure(&self, status: &Status) -> Option<Violation> {
