@@ -31,4 +31,5 @@ pub use sisyphus_node as node;
 pub use sisyphus_raft as raft;
 pub use sisyphus_resp as resp;
 pub use sisyphus_store as store;
+use sisyphus_tls as tls;
 pub use sisyphus_wal as wal;

@@ -204,6 +204,12 @@ impl Gateway {
         self.operations_max
     }
 
+    /// Returns true if the other gateway is a clone of this one.
+    #[doc(hidden)]
+    pub fn is_same(&self, other: &Gateway) -> bool {
+        Arc::ptr_eq(&self.replied, &other.replied)
+    }
+
     /// The admission of its clients.
     #[doc(hidden)]
     pub fn admission(&self) -> &ClientAdmission {

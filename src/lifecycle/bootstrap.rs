@@ -33,18 +33,16 @@ use std::{
     time::Duration,
 };
 
-use super::{join::join, start_error::StartError, stateful_set::PeerPorts};
+use super::{PeerPorts, join::join, start_error::StartError};
 use crate::{
     client::{Client, ClientSecurity, Connections},
     cluster::{MEMBERS_MAX, Member, Members},
-    config,
-    config::Config,
+    config::{self, Config},
     env::{
         Clock, Disk,
         task::{spawn, timeout},
     },
-    node,
-    node::{Identity, IdentityError},
+    node::{self, Identity, IdentityError},
     proto::{etcdserverpb as pb, etcdserverpb::MemberListResponse},
     rng::Rng,
     types::{Endpoint, NodeId},
@@ -88,10 +86,7 @@ pub async fn bootstrap(
     let rng = &dialer.rng;
     let founders = founders(config);
     // Checked before the cluster is contacted: with an unusable directory every start would add a member.
-    let unusable = |error| StartError::Node {
-        dir: config.data_dir.display().to_string(),
-        error,
-    };
+    let unusable = |error| StartError::in_data_dir(config, error);
     let must_return = node::must_return(disk).await?;
     let owner = node::look(disk.as_ref()).await.map_err(unusable)?;
     if let Some(owner) = owner.filter(|_| !must_return) {
@@ -330,7 +325,7 @@ pub(super) async fn ask_at_peer_port(
     address: String,
     ports: &dyn PeerPorts,
 ) -> Option<Members> {
-    let list = timeout(DISCOVERY_TIMEOUT, ports.members(address))
+    let list = timeout(DISCOVERY_TIMEOUT, ports.members(address, true))
         .await
         .ok()?
         .ok()?;
@@ -378,6 +373,15 @@ pub(super) fn first_endpoint(urls: &[String]) -> Option<Endpoint> {
 }
 
 impl Dialer {
+    /// Returns a dialer with random numbers of its own.
+    #[doc(hidden)]
+    pub fn fork(&self, label: &str) -> Dialer {
+        Dialer {
+            rng: self.rng.fork(label),
+            ..self.clone()
+        }
+    }
+
     /// Creates a client of the members at `addresses`.
     pub(super) fn client(&self, addresses: &[String], timeout: Duration) -> Result<Client, String> {
         let connections = Connections::secured(addresses, self.security.clone())?;

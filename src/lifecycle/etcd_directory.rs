@@ -56,7 +56,7 @@ pub trait DirectoryAccess: Sync {
 }
 
 /// The opening of a node's data directory.
-pub struct DirectoryOpening<'a> {
+pub(super) struct DirectoryOpening<'a> {
     /// The configuration of the node.
     pub config: &'a Config,
     /// The directory.

@@ -16,5 +16,6 @@ use sisyphus_migration as migration;
 use sisyphus_node as node;
 use sisyphus_proto::generated as proto;
 use sisyphus_raft as raft;
+use sisyphus_tls as tls;
 
 pub use self::lifecycle::*;

@@ -10,13 +10,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use super::peer_url_source::PeerUrlSource;
 use super::{
+    PeerPorts,
     bootstrap::{Dialer, LocalMember, ask_at_peer_port, ask_members, founder_addresses},
     corruption_alarms::CorruptionAlarms,
     identity_watch::watch_identity,
     own_entry::{introduction, published},
-    stateful_set::PeerPorts,
+    peer_url_source::PeerUrlSource,
 };
 use crate::{
     cluster::{ClusterView, Directory, Member, Members, Roster},
@@ -107,18 +107,12 @@ impl MembershipSync {
         self.begin_as(own, PeerUrlSource::Configuration, None, tasks);
     }
 
-    /// Does the same for a node with etcd's settings, which advertises `client`. Its configured peer URL is an initial
+    /// Starts the tasks of a node with etcd's settings, which advertises `client`. Its configured peer URL is an initial
     /// one: only `member update` changes the listed URL.
-    #[doc(hidden)]
-    pub fn begin_with_listed_url(self, client: Endpoint, tasks: &mut Tasks) {
-        self.begin_listed(client, None, tasks);
-    }
-
-    /// Does the same for one that can ask other members at their ports for peers.
     pub(super) fn begin_listed(
         self,
         client: Endpoint,
-        ports: Option<Arc<dyn PeerPorts>>,
+        ports: Arc<dyn PeerPorts>,
         tasks: &mut Tasks,
     ) {
         let own = self.published().map(|own| Member {
@@ -128,7 +122,7 @@ impl MembershipSync {
         if let Some(own) = own.clone() {
             tasks.spawn(self.clone().announce_listed_url(own));
         }
-        self.begin_as(own, PeerUrlSource::List, ports, tasks);
+        self.begin_as(own, PeerUrlSource::List, Some(ports), tasks);
     }
 
     fn published(&self) -> Option<Member> {

@@ -1,24 +1,26 @@
 //! The start and the stop of a node, and its background jobs.
 //!
+//! The program, an embedded server and the simulation all give [`settings`] and a [`Platform`] to a [`Supervisor`].
+//!
 //! | module | purpose |
 //! |---|---|
-//! | `entry`, `bootstrap`, `join` | determine which member a node is |
+//! | `supervisor` | the memory budget, and the restart after a repair |
+//! | `start`, `assembly` | the order in which the parts of a node start, and stop |
+//! | `bootstrap`, `join` | determine which member a node is |
 //! | `etcd_directory` | the start from a directory that etcd's restore has written |
-//! | `assembly` | the order in which the parts of a node start and stop |
 //! | `membership_sync` | keeps the members up to date |
 //! | `identity_watch` | stops a node whose place something else has |
 //! | `corruption_alarms` | raises the alarm `CORRUPT` |
 //! | `scheduled_backups`, `log_archiver` | regular backups, and the archive of the changes between them |
 //! | [`stateful_set`] | scaling and rollouts in Kubernetes |
 //!
-//! Disks, peers and Kubernetes come from the caller: the server or the simulation. A node calls the others through the client, which
+//! Disks, peers, ports and Kubernetes come from the platform. A node calls the others through the client, which
 //! uses tonic. So the simulation compiles this folder again, against madsim's (`sim/product`).
 
 mod assembly;
 mod backup_observer;
 mod bootstrap;
 mod corruption_alarms;
-mod entry;
 mod etcd_directory;
 mod identity_watch;
 mod join;
@@ -26,23 +28,27 @@ mod log_archiver;
 mod membership_sync;
 mod own_entry;
 mod peer_url_source;
+mod platform;
 mod scheduled_backups;
+pub mod settings;
+mod start;
 mod start_error;
 pub mod stateful_set;
+mod supervisor;
 
 pub use self::{
-    assembly::{AssembledNode, BackupTarget, NodeAssembly, remove_other_members},
+    assembly::{AssembledNode, BackupTarget},
     backup_observer::BackupObserver,
     bootstrap::{
         DISCOVERY_TIMEOUT, Dialer, LocalMember, bootstrap, founding_member, has_client_address,
         known_members, others,
     },
-    entry::{InitialCluster, enter},
-    etcd_directory::{DirectoryAccess, DirectoryOpening},
+    etcd_directory::DirectoryAccess,
     join::REQUEST_TIMEOUT,
     membership_sync::{MembershipSync, cluster_view, is_stranded, load_members, node_config},
+    platform::{Attachments, PeerPorts, Platform},
+    start::{remove_other_members, start},
     start_error::StartError,
-    stateful_set::{
-        KubernetesServer, PeerPorts, PeerSecrets, PlannedRollout, PrepareError, StatefulSet,
-    },
+    stateful_set::{KubernetesServer, PeerSecrets, PlannedRollout, PrepareError, StatefulSet},
+    supervisor::{NodeEnd, Supervisor},
 };

@@ -2,7 +2,11 @@
 
 use thiserror::Error;
 
-use crate::{config::ConfigError, env::DiskError, node};
+use crate::{
+    config::{Config, ConfigError},
+    env::DiskError,
+    node,
+};
 
 /// An error that prevents a node from starting.
 #[derive(Debug, Error)]
@@ -44,4 +48,13 @@ pub enum StartError {
         /// The error of the node.
         error: node::StartError,
     },
+}
+
+impl StartError {
+    /// Returns the error of a node that cannot use its configured data directory.
+    #[doc(hidden)]
+    pub fn in_data_dir(config: &Config, error: node::StartError) -> StartError {
+        let dir = config.data_dir.display().to_string();
+        StartError::Node { dir, error }
+    }
 }

@@ -1,22 +1,12 @@
 //! The end of a node's service: a disk that failed, state that cannot be understood, or a cluster that is
 //! newer than the node's software.
 
-use std::sync::Arc;
-
-use parking_lot::Mutex;
-
-use crate::{env::task::Notify, node::RequestError};
+use crate::{env::task::watch, node::RequestError};
 
 /// The failure of a node, which all its stages can report. The first reason is kept.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct Failure {
-    inner: Arc<FailureState>,
-}
-
-#[derive(Debug, Default)]
-struct FailureState {
-    reason: Mutex<Option<Reason>>,
-    changed: Notify,
+    reason: watch::Sender<Option<Reason>>,
 }
 
 #[derive(Clone, Debug)]
@@ -36,7 +26,25 @@ enum Remedy {
     Upgrade,
 }
 
+impl Default for Failure {
+    fn default() -> Self {
+        let reason = watch::Sender::new(None);
+        Failure { reason }
+    }
+}
+
 impl Failure {
+    /// Returns a failure that ends the process.
+    #[doc(hidden)]
+    pub fn of(reason: String) -> Failure {
+        let remedy = Remedy::NewProcess;
+        let reason = watch::Sender::new(Some(Reason {
+            text: reason,
+            remedy,
+        }));
+        Failure { reason }
+    }
+
     /// Ends the node's service for `reason`, and with it the process.
     pub(super) fn report(&self, reason: String) {
         self.end(reason, Remedy::NewProcess);
@@ -56,14 +64,13 @@ impl Failure {
     fn end(&self, text: String, remedy: Remedy) {
         tracing::error!("{text}; this node stops serving");
         let reason = Reason { text, remedy };
-        self.inner.reason.lock().get_or_insert(reason);
-        // notify_one keeps a permit, so that a wait that begins later does not miss it.
-        self.inner.changed.notify_one();
+        self.reason
+            .send_modify(|first| _ = first.get_or_insert(reason));
     }
 
     /// Returns the reason, if the node has stopped serving.
     pub fn reason(&self) -> Option<String> {
-        let reason = self.inner.reason.lock();
+        let reason = self.reason.borrow();
         reason.as_ref().map(|reason| reason.text.clone())
     }
 
@@ -74,7 +81,7 @@ impl Failure {
 
     /// Returns true if the process has to end.
     pub fn is_fatal(&self) -> bool {
-        let reason = self.inner.reason.lock();
+        let reason = self.reason.borrow();
         reason
             .as_ref()
             .is_some_and(|reason| reason.remedy != Remedy::Upgrade)
@@ -82,7 +89,7 @@ impl Failure {
 
     /// Returns true if the node repairs itself when it starts again, which needs no new process.
     pub fn is_repairable(&self) -> bool {
-        let reason = self.inner.reason.lock();
+        let reason = self.reason.borrow();
         reason
             .as_ref()
             .is_some_and(|reason| reason.remedy == Remedy::Restart)
@@ -90,16 +97,19 @@ impl Failure {
 
     /// Returns true if the node has stopped serving.
     pub(super) fn is_reported(&self) -> bool {
-        self.inner.reason.lock().is_some()
+        self.reason.borrow().is_some()
     }
 
-    /// Waits for a failure that ends the process, and returns the reason. One waiter at a time.
+    /// Waits for a failure that ends the process, and returns the reason.
     pub async fn wait(&self) -> String {
-        loop {
-            if let Some(reason) = self.reason().filter(|_| self.is_fatal()) {
-                return reason;
-            }
-            self.inner.changed.notified().await;
-        }
+        let mut reason = self.reason.subscribe();
+        let is_fatal = |reason: &Option<Reason>| {
+            reason
+                .as_ref()
+                .is_some_and(|it| it.remedy != Remedy::Upgrade)
+        };
+        // This value holds the sender.
+        let _ = reason.wait_for(is_fatal).await;
+        self.reason().unwrap_or_default()
     }
 }

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use super::options::SecurityOptions;
 use crate::{
     client::{ClientSecurity, Login},
     config::{Config, ConfigError, TlsFiles},
-    env::{Clock, read_file},
+    env::{Clock, machine_rng, read_file},
+    lifecycle::{Dialer, settings::SecurityOptions},
     peers::{ClusterSecret, PeerSecurity},
     tls::{TlsContext, load_port, set_member_hosts, verifies_members},
     types::Endpoint,
@@ -93,11 +93,16 @@ impl Certificates {
         Ok(certificates)
     }
 
-    /// Returns the certificates and the user for requests to the client ports of other members.
-    pub fn for_clients(&self) -> ClientSecurity {
-        ClientSecurity {
+    /// Returns the means to ask other members at their ports for clients.
+    pub fn dialer(&self, clock: &Clock) -> Dialer {
+        let security = ClientSecurity {
             login: self.join_user.clone(),
             tls: self.client.clone(),
+        };
+        Dialer {
+            security,
+            clock: clock.clone(),
+            rng: machine_rng(),
         }
     }
 }

@@ -17,9 +17,12 @@ use super::{
 use crate::{
     api::{
         auth::{Authenticator, Passwords},
-        grpc::{ConcurrencyService, Frontend, KvService, LeaseService, WatchService},
+        grpc::{
+            ConcurrencyService, Frontend, KvService, LeaseService, MaintenanceService, WatchService,
+        },
     },
     env::task::{Semaphore, Tasks, watch},
+    migration::ScratchSpace,
     proto::{
         etcdserverpb::{kv_server::KvServer, lease_server::LeaseServer, watch_server::WatchServer},
         v3electionpb::election_server::ElectionServer,
@@ -34,18 +37,28 @@ const MESSAGE_OVERHEAD: usize = 2 << 20;
 impl Ports<'_> {
     /// Returns the state of the HTTP routes.
     pub(super) fn app(&self) -> App {
-        let passwords = Passwords::new(self.config.auth.bcrypt_cost);
+        let passwords = Passwords::new(self.settings.config.auth.bcrypt_cost);
         let auth = Authenticator::new(self.gateway.clone(), self.tokens.clone(), passwords);
         App::new(
             self.gateway.clone(),
             auth,
             self.metrics.clone(),
-            self.config,
+            &self.settings.config,
             self.certificates.client.clone(),
         )
         .with_settings(self.settings)
         .with_peers(self.directory.clone(), self.certificates.peer.clone())
         .with_health(self.health.clone(), self.timeline.clone())
+    }
+
+    /// Returns the Maintenance service, which sends snapshots in the configured format.
+    fn maintenance(&self, frontend: Frontend) -> MaintenanceService {
+        let service = MaintenanceService::new(frontend);
+        let (disk, reserve_bytes) = self.host.scratch_space();
+        match self.settings.snapshot.is_for_etcd() {
+            true => service.with_etcd_snapshots(ScratchSpace::new(disk, reserve_bytes)),
+            false => service,
+        }
     }
 
     /// Returns the handler of all requests of clients.
@@ -56,14 +69,14 @@ impl Ports<'_> {
         tasks: &mut Tasks,
         stopping: watch::Receiver<bool>,
     ) -> ClientHandler {
-        let limits = &self.config.limits;
-        let cluster = self.config.cluster_id();
+        let limits = &self.settings.config.limits;
+        let cluster = self.host.status().cluster;
         let auth = app.authenticator().clone();
         let frontend = Frontend::new(
             self.gateway.clone(),
             auth.clone(),
             cluster,
-            self.node,
+            self.host.id(),
             limits,
         )
         .with_progress_interval(self.settings.api.watch_progress_interval());

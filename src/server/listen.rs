@@ -6,13 +6,16 @@ use std::{collections::BTreeSet, fmt, net::SocketAddr};
 
 use tokio::net::TcpListener;
 
-pub(crate) use self::listener::PortListener;
 use self::listener::{NO_ADDRESS, bind_tcp, listen_on, socket_path};
-use super::options::{ListenAddress, Settings};
 use crate::{
     config::{Config, ConfigError},
-    lifecycle::StartError,
+    lifecycle::{
+        StartError,
+        settings::{ListenAddress, Settings},
+    },
 };
+
+pub(crate) use self::listener::PortListener;
 
 /// The listening sockets of a node. They are bound before the data directory is opened, so that a port in
 /// use is reported before any data is written.
@@ -37,7 +40,33 @@ pub struct Addresses {
     pub metrics: Option<SocketAddr>,
 }
 
+/// All addresses that a node listens on.
+#[derive(Clone, Debug)]
+pub struct BoundAddresses {
+    /// The first one of each kind.
+    pub first: Addresses,
+    /// The others, apart from the next one.
+    pub further: Vec<SocketAddr>,
+    /// The address for Redis clients; `None` if they are not served.
+    pub resp: Option<SocketAddr>,
+    /// The first two in words, with the paths of Unix sockets.
+    pub description: String,
+}
+
 impl Listeners {
+    /// Binds the addresses of an earlier start, whose ports may have been chosen freely. `None` if one is a Unix socket, or taken.
+    pub(super) fn bind_again(addresses: Addresses) -> Option<Listeners> {
+        let bind = |address| (address != NO_ADDRESS).then(|| listen_on(address).ok())?;
+        Some(Listeners {
+            peer: bind(addresses.peer)?,
+            client: bind(addresses.client)?,
+            metrics: match addresses.metrics {
+                Some(address) => Some(bind(address)?),
+                None => None,
+            },
+        })
+    }
+
     /// Binds the configured addresses. Port 0 selects any free port.
     pub async fn bind(config: &Config) -> Result<Listeners, StartError> {
         let metrics = match config.listen.metrics.clone() {
@@ -91,7 +120,7 @@ struct SocketList {
 
 /// Returns the addresses that the settings name, apart from that for Redis clients.
 fn socket_lists(settings: &Settings) -> [SocketList; 5] {
-    let config = settings.starting_config();
+    let config = &settings.config;
     let [clients, peers, metrics] = settings.startup.addresses();
     let list =
         |purpose, flag: &str, urls: Vec<ListenAddress>, single: Option<String>, listeners| {
@@ -171,18 +200,23 @@ impl NodeSockets {
         Ok(sockets)
     }
 
-    /// Returns the first address of each list.
-    pub(super) fn addresses(&self) -> Addresses {
+    /// Returns the addresses of the sockets.
+    pub(super) fn addresses(&self) -> BoundAddresses {
         let address = |listener: &PortListener| listener.address().unwrap_or(NO_ADDRESS);
-        Addresses {
-            peer: address(&self.peers[0]),
-            client: address(&self.clients[0]),
-            metrics: self.metrics.first().map(address),
+        BoundAddresses {
+            first: Addresses {
+                peer: address(&self.peers[0]),
+                client: address(&self.clients[0]),
+                metrics: self.metrics.first().map(address),
+            },
+            further: self.further().flat_map(PortListener::address).collect(),
+            resp: self.resp.as_ref().and_then(PortListener::address),
+            description: self.to_string(),
         }
     }
 
-    /// Returns the sockets that [`NodeSockets::addresses`] leaves out, apart from that for Redis clients.
-    pub(super) fn further(&self) -> impl Iterator<Item = &PortListener> {
+    /// Returns the sockets after the first one of each kind, apart from that for Redis clients.
+    fn further(&self) -> impl Iterator<Item = &PortListener> {
         let lists = [
             (&self.clients, 1),
             (&self.http, 0),

@@ -5,9 +5,9 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `server`, `listen`, `ports` | a node with its peers and front ends; its sockets |
-//! | [`options`] | all settings of a node, and the table of their fields |
-//! | `certificates`, `data_directory`, `pod_account` | the files of the machine that a node reads |
+//! | `server`, `os_platform` | the handle of a node; the machine as its platform |
+//! | `listen`, `ports` | its sockets, and what each one serves |
+//! | `certificates`, `pod_account` | the files of the machine that a node reads |
 //! | `connections` | limits, timeouts and encryption of connections |
 //! | `messages` | the checks of a message before it is decoded: size, caller, fields, memory |
 //! | `dispatch`, `unary` | dispatch of gRPC calls to their service, here or in [`sisyphus_admin`] |
@@ -23,7 +23,6 @@ mod certificates;
 mod client_services;
 mod connections;
 mod console;
-mod data_directory;
 mod dispatch;
 #[cfg(test)]
 mod error_table;
@@ -33,7 +32,7 @@ mod list_message;
 mod listen;
 mod messages;
 pub mod metrics;
-pub mod options;
+mod os_platform;
 mod pieces;
 mod pod_account;
 mod ports;
@@ -62,8 +61,9 @@ use sisyphus_raft as raft;
 use sisyphus_tls as tls;
 
 pub use self::{
-    connections::{RESERVED_FILES, divide_files_among},
-    listen::{Addresses, Listeners},
+    connections::{RESERVED_FILES, divide_process_among},
+    listen::{Addresses, BoundAddresses, Listeners},
+    os_platform::process_budget,
     pod_account::prepare_rollout,
     server::{Server, has_started},
 };

@@ -13,12 +13,9 @@ use ring::rand::{SystemRandom, generate};
 use crate::{
     certificates::Certificates,
     config::{Config, ConfigError, TlsFiles},
-    env::{Clock, machine_rng, read_file},
-    lifecycle::{
-        Dialer,
-        stateful_set::{
-            KubernetesError, KubernetesServer, PlannedRollout, PrepareError, StatefulSet,
-        },
+    env::{Clock, read_file},
+    lifecycle::stateful_set::{
+        KubernetesError, KubernetesServer, PlannedRollout, PrepareError, StatefulSet,
     },
     ports::OtherPeers,
     tls::TlsContext,
@@ -47,11 +44,7 @@ pub(crate) async fn stateful_set(
     let Some(name) = &config.stateful_set else {
         return Ok(None);
     };
-    let dialer = Dialer {
-        security: certificates.for_clients(),
-        clock: clock.clone(),
-        rng: machine_rng(),
-    };
+    let dialer = certificates.dialer(clock);
     let ordinal = StatefulSet::ordinal_of(name, &config.member().name)?;
     let account = PodAccount::load(clock).await?;
     let peer_ports = Arc::new(OtherPeers(certificates.peer.clone()));

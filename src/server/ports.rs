@@ -8,9 +8,6 @@ use std::{sync::Arc, time::Duration};
 
 use sisyphus_resp::RespServer;
 
-pub(super) use self::member_list::{
-    ANSWER_BYTES_MAX, OtherPeers, REPORT_PATH, ask, ask_peer, fetch,
-};
 use self::{client_filter::ClientFilter, http_only::HttpOnlyHandler, member_list::PeerHandler};
 use super::{
     certificates::Certificates,
@@ -22,9 +19,8 @@ use super::{
     http::App,
     listen::NodeSockets,
     metrics::Metrics,
-    options::Settings,
+    os_platform::process_budget,
     process_health::ProcessHealth,
-    server::ListenerGroup,
     timeline::NodeTimeline,
 };
 use crate::{
@@ -35,30 +31,31 @@ use crate::{
         resp::SharedServices,
     },
     cluster::Directory,
-    config::{Config, Limits},
+    config::Limits,
     env::{
         Clock, ProcessUsage, machine_rng,
-        task::{Tasks, spawn, watch},
+        task::{JoinHandle, Tasks, spawn, timeout, watch},
     },
     gateway::{Gateway, admission::ClientAdmission},
+    lifecycle::settings::Settings,
     node::Node,
     peers::{PeerService, PeerTraffic},
-    types::NodeId,
 };
+
+pub(super) use self::member_list::{ANSWER_BYTES_MAX, OtherPeers, REPORT_PATH, ask, fetch};
 
 /// Maximum size in bytes of the first message of a peer, which identifies it.
 const HELLO_BYTES_MAX: usize = 4 << 10;
+
+/// Time that requests in progress have to complete at shutdown.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Memory for large requests to ports that expect none.
 const SMALL_BUDGET: usize = 4 << 20;
 
 /// Everything that the ports need.
 pub(super) struct Ports<'a> {
-    /// The view with which the node has entered its cluster.
-    pub config: &'a Config,
-    /// The settings as they were loaded.
     pub settings: &'a Settings,
-    pub node: NodeId,
     pub host: &'a Node,
     pub gateway: &'a Gateway,
     pub directory: Directory,
@@ -88,7 +85,7 @@ impl Ports<'_> {
         };
         // Clones of a port share its limits and certificates.
         let client = self.client_port(files, Arc::new(filtered));
-        let budget_bytes = self.settings.startup.memory_budget;
+        let budget_bytes = process_budget(self.settings);
         tasks.spawn((client.limits.clone()).guard_memory(self.gateway.clone(), budget_bytes));
         let mut clients = Vec::new();
         for (at, listener) in sockets.clients.into_iter().enumerate() {
@@ -152,9 +149,9 @@ impl Ports<'_> {
             value_bytes_max,
             connections_max,
             ..
-        } = self.config.limits;
+        } = self.settings.config.limits;
         let connections = connections_max.min(files.clients);
-        let budget = self.settings.startup.memory_budget;
+        let budget = process_budget(self.settings);
         let memory = budget.map(|budget_bytes| NodeMemory {
             budget_bytes,
             gateway: self.gateway.clone(),
@@ -165,7 +162,7 @@ impl Ports<'_> {
         ServerPort {
             name: "client",
             tls: self.certificates.client.clone(),
-            allow_plain: self.config.tls.client.allow_plain,
+            allow_plain: self.settings.config.tls.client.allow_plain,
             http2: Http2Settings::CLIENTS,
             bodies: BodyRules::Single {
                 timeout: self.body_timeout(),
@@ -214,8 +211,8 @@ impl Ports<'_> {
         let (directory, traffic) = (self.directory.clone(), self.traffic.clone());
         let service = PeerService::service(directory, inbound, security, traffic, stopping);
         let (gateway, auth) = (self.gateway.clone(), app.authenticator().clone());
-        let (cluster, limits) = (self.config.cluster_id(), &self.config.limits);
-        let frontend = Frontend::new(gateway.clone(), auth, cluster, self.node, limits);
+        let (cluster, limits) = (self.host.status().cluster, &self.settings.config.limits);
+        let frontend = Frontend::new(gateway.clone(), auth, cluster, self.host.id(), limits);
         let handler = PeerHandler {
             streams: ServiceHandler(service),
             members: ClusterService::new(frontend, self.directory.clone()),
@@ -260,6 +257,27 @@ impl Ports<'_> {
     }
 
     fn body_timeout(&self) -> Duration {
-        Duration::from_millis(self.config.limits.request_timeout_ms)
+        Duration::from_millis(self.settings.config.limits.request_timeout_ms)
+    }
+}
+
+/// Listeners that are closed together.
+pub(super) struct ListenerGroup {
+    close: watch::Sender<bool>,
+    serving: Vec<JoinHandle<()>>,
+}
+
+impl ListenerGroup {
+    /// Closes the listeners and waits for current requests, until [`DRAIN_TIMEOUT`] on a clock that was
+    /// started at shutdown.
+    pub async fn close(self, clock: Clock) {
+        self.close.send_replace(true);
+        for mut listener in self.serving {
+            let left = DRAIN_TIMEOUT.saturating_sub(Duration::from_micros(clock.now_us()));
+            if timeout(left, &mut listener).await.is_err() {
+                tracing::warn!("aborting requests still in progress after {DRAIN_TIMEOUT:?}");
+                listener.abort();
+            }
+        }
     }
 }

@@ -10,10 +10,10 @@ use std::{
 
 use rcgen::{CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, KeyPair};
 
-use super::options::Settings;
 use crate::{
     config::{ConfigError, TlsFiles},
     env::{Clock, read_file},
+    lifecycle::settings::Settings,
     tls::expiry_of_file,
     types::Endpoint,
 };

@@ -7,15 +7,15 @@ use clap::Args;
 use super::{
     ProgramError,
     output::announce,
-    run::{RunningNode, run_until_stopped, start_logging},
+    run::{run_until_stopped, start_logging},
 };
 use crate::{
     config::{Auth, Config, ConfigError, HistoryLimit, InitialMember, Limits, Listen, Tls},
-    lifecycle::StartError,
-    server::{
-        Listeners, Server, divide_files_among,
-        options::{RespOptions, Settings},
+    lifecycle::{
+        StartError,
+        settings::{RespOptions, Settings},
     },
+    server::{Listeners, Server, divide_process_among},
     types::NodeId,
 };
 
@@ -72,11 +72,11 @@ impl Dev {
     /// Serves until a signal arrives.
     pub(super) async fn run(self) -> Result<(), ProgramError> {
         start_logging(&self.log)?;
-        divide_files_among(self.nodes);
-        run_until_stopped(true, async || self.start().await).await
+        divide_process_among(self.nodes);
+        run_until_stopped(true, self.start()).await
     }
 
-    async fn start(&self) -> Result<Vec<RunningNode>, ProgramError> {
+    async fn start(&self) -> Result<Vec<Server>, ProgramError> {
         let mut bound = Vec::new();
         // Binds all sockets first, so that a port in use is reported before any data is written.
         for node in 1..=self.nodes {
@@ -97,8 +97,7 @@ impl Dev {
                 has_fallback: true,
                 ..RespOptions::default()
             };
-            let server = Server::start_with_optional(settings, listeners, former).await?;
-            servers.push((server.node().0, server));
+            servers.push(Server::start_with(settings, Some(listeners), former).await?);
         }
         self.summary(&servers).iter().for_each(announce);
         announce("ready; try `sicli put hello world` and `sicli get hello`; stop with Ctrl-C");
@@ -106,18 +105,19 @@ impl Dev {
     }
 
     /// Returns the lines with the addresses of the nodes, in columns.
-    fn summary(&self, servers: &[RunningNode]) -> Vec<String> {
+    fn summary(&self, servers: &[Server]) -> Vec<String> {
         let mut lines = Vec::new();
-        for (node, server) in servers {
-            let addresses = server.addresses();
-            let [client, peer] = [addresses.client, addresses.peer].map(|it| it.to_string());
-            let redis = server.resp_address().map(|it| format!("redis {it}"));
+        for server in servers {
+            let (node, addresses) = (server.node().0, server.bound_addresses());
+            let [client, peer] =
+                [addresses.first.client, addresses.first.peer].map(|it| it.to_string());
+            let redis = addresses.resp.map(|it| format!("redis {it}"));
             let redis = redis.unwrap_or_default();
             lines.push(format!(
                 "node {node}:  clients {client:15}  peers {peer:15}  {redis}"
             ));
         }
-        let former = servers.iter().flat_map(|(_, it)| it.further_addresses());
+        let former = servers.iter().flat_map(|it| it.bound_addresses().further);
         let former = Vec::from_iter(former.map(|it| it.port().to_string()));
         if !former.is_empty() {
             lines.push(format!(

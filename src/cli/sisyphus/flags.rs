@@ -9,7 +9,7 @@ use toml::{Table, Value};
 use crate::{
     cli::GoSwitch,
     config::ConfigError,
-    server::options::{FIELDS, SettingField, SettingFlag, ValueForm},
+    lifecycle::settings::{FIELDS, SettingField, SettingFlag, ValueForm},
 };
 
 /// The fields that flags or variables set, each with its values. Only a list has several.

@@ -44,7 +44,7 @@ use sisyphus_migration as migration;
 use sisyphus_node as node;
 use sisyphus_server as server;
 
-use std::process::ExitCode;
+use std::{process::ExitCode, sync::Arc};
 
 use clap::{Parser, Subcommand, error::ErrorKind};
 
@@ -55,7 +55,7 @@ use self::{
 };
 use crate::{
     config::ConfigError,
-    lifecycle::StartError,
+    lifecycle::{NodeEnd, StartError},
     migration::{ImportError, MigrateError},
 };
 
@@ -123,13 +123,8 @@ pub enum ProgramError {
     #[error(transparent)]
     Migrate(#[from] MigrateError),
     /// A node has stopped by itself.
-    #[error("node {node} has failed: {reason}")]
-    Failed {
-        /// Its id.
-        node: u64,
-        /// The cause.
-        reason: String,
-    },
+    #[error(transparent)]
+    Ended(Arc<NodeEnd>),
     /// The operating system has refused something.
     #[error("cannot {what}: {error}")]
     System {

@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::select_all;
 use tokio::{
     runtime::Runtime,
     signal::unix::{Signal, SignalKind, signal},
@@ -18,13 +19,10 @@ use crate::{
     cli::{parallel_runtime, server_runtime},
     env::{
         log_output,
-        task::{channel, select, spawn, timeout},
+        task::{select, timeout},
     },
     server::Server,
 };
-
-/// A server with its node's id.
-pub(super) type RunningNode = (u64, Server);
 
 /// Signals within this time after the first one do not count as a second one. A terminal, a shell and a supervisor
 /// often send theirs at the same moment.
@@ -88,82 +86,47 @@ pub(super) fn start_logging(filter: &str) -> Result<(), ProgramError> {
     Ok(())
 }
 
-/// Starts servers and runs them until a signal arrives or one of them fails, then stops them all. If the failed one
-/// repairs itself at its next start, all start again. A signal during startup ends the program at once, because
-/// there are no requests to drain.
+/// Starts servers and runs them until a signal arrives or one of them ends, then stops them all. A signal during startup ends the
+/// program at once, because there are no requests to drain.
 pub(super) async fn run_until_stopped(
     ends_with_terminal: bool,
-    start: impl AsyncFn() -> Result<Vec<RunningNode>, ProgramError>,
+    start: impl Future<Output = Result<Vec<Server>, ProgramError>>,
 ) -> Result<(), ProgramError> {
     let mut signals = Signals::listen(ends_with_terminal)?;
-    loop {
-        let servers = select! {
-            biased;
-            () = signals.next() => return Ok(()),
-            servers = start() => servers?,
-        };
-        let ended = select! {
-            biased;
-            () = signals.next() => None,
-            failed = first_failure(&servers) => Some(failed),
-            never = report_ready(&servers) => match never {},
-        };
-        if ended.is_none() {
-            systemd::report_stopping();
-        }
-        tracing::info!("stopping");
-        let stopping = async {
-            for (_, server) in servers {
-                server.stop().await;
-            }
-        };
-        select! {
-            biased;
-            () = stopping => {}
-            () = signals.next_after(REPEAT_TIME) => {
-                tracing::warn!("second signal received: stopping without waiting");
-                return ended.map_or(Ok(()), |failed| Err(failed.error));
-            }
-        }
-        match ended {
-            None => return Ok(()),
-            Some(failed) if !failed.is_repairable => return Err(failed.error),
-            Some(_) => tracing::info!("starting again"),
-        }
+    let servers = select! {
+    biased;
+    () = signals.next() => return Ok(()),
+    servers = start => servers?,
+    };
+    let ended = select! {
+    biased;
+    () = signals.next() => Ok(()),
+    (end, ..) = select_all(servers.iter().map(|it| Box::pin(it.ended()))) => Err(ProgramError::Ended(end)),
+    never = report_ready(&servers) => match never {},
+    };
+    if ended.is_ok() {
+        systemd::report_stopping();
     }
+    tracing::info!("stopping");
+    let stopping = async {
+        for server in servers {
+            server.stop().await;
+        }
+    };
+    select! {
+    biased;
+    () = stopping => {}
+    () = signals.next_after(REPEAT_TIME) => tracing::warn!("second signal received: stopping without waiting"),
+    }
+    ended
 }
 
 /// Tells systemd when the servers have started. Never returns.
-async fn report_ready(servers: &[RunningNode]) -> Infallible {
-    if let Some((_, server)) = servers.last() {
-        systemd::report_ready(server.gateway()).await;
+async fn report_ready(servers: &[Server]) -> Infallible {
+    if let Some(server) = servers.last() {
+        systemd::report_ready(server).await;
     }
     pending().await
-}
-
-/// The failure of a server.
-struct FailedServer {
-    error: ProgramError,
-    /// True if the server repairs itself when it starts again.
-    is_repairable: bool,
-}
-
-/// Waits for the first server to fail.
-async fn first_failure(servers: &[RunningNode]) -> FailedServer {
-    let (failures, mut first) = channel(servers.len());
-    for (node, server) in servers {
-        let (node, failure, failures) = (*node, server.failure(), failures.clone());
-        spawn(async move {
-            let reason = failure.wait().await;
-            let failed = FailedServer {
-                error: ProgramError::Failed { node, reason },
-                is_repairable: failure.is_repairable(),
-            };
-            // The channel is closed after the first failure.
-            let _ = failures.send(failed).await;
-        });
-    }
-    first.recv().await.expect("this function holds a sender")
 }
 
 impl Signals {

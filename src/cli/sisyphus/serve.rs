@@ -1,7 +1,6 @@
 //! `sisyphus serve`: runs one node.
 
 use std::{
-    cell::Cell,
     io,
     path::{Path, PathBuf},
 };
@@ -17,8 +16,8 @@ use super::{
 };
 use crate::{
     config::{Config, ConfigError},
-    env::memory_limit,
-    server::{Server, options::Settings},
+    lifecycle::settings::Settings,
+    server::{Server, process_budget},
 };
 
 /// The size of the largest configuration file, in bytes.
@@ -104,31 +103,28 @@ impl Serve {
 
     /// Serves until a signal arrives, or only checks the settings.
     pub(super) async fn run(self) -> Result<(), ProgramError> {
-        let mut settings = self.source.load_all()?;
-        settings.startup.memory_budget = settings.startup.memory_bytes.or_else(memory_limit);
-        if let Some(bytes) = settings.startup.memory_budget {
-            settings.config.limits = settings.config.limits.for_memory(bytes);
-            tracing::info!("the memory budget is {} MiB", bytes >> 20);
+        let settings = self.source.load_all()?;
+        if let Some(bytes) = process_budget(&settings) {
             limit_freed_memory(bytes);
         }
         warn_of_two_ports(&settings.config);
         if self.check {
             return check(&settings).await;
         }
-        // A node that starts again within its process must keep the members that were added meanwhile.
-        let forces_new_cluster = Cell::new(settings.startup.force_new_cluster);
-        run_until_stopped(false, async || {
-            let mut settings = settings.clone();
-            settings.startup.force_new_cluster = forces_new_cluster.take();
-            let server = Server::start_with(settings).await?;
-            let node = server.node().0;
-            announce(format_args!("node {node}: {}", server.describe_addresses()));
-            if let Some(address) = server.resp_address() {
+        let start = async {
+            let server = Server::start_with(settings, None, Vec::new()).await?;
+            let addresses = server.bound_addresses();
+            announce(format_args!(
+                "node {}: {}",
+                server.node().0,
+                addresses.description
+            ));
+            if let Some(address) = addresses.resp {
                 announce(format_args!("redis: {address}"));
             }
-            Ok(vec![(node, server)])
-        })
-        .await
+            Ok(vec![server])
+        };
+        run_until_stopped(false, start).await
     }
 }
 

@@ -8,7 +8,7 @@ use toml::{Table, Value};
 use super::{flags::Flags, serve::Serve};
 use crate::{
     config::ConfigError,
-    server::options::{SettingField, Settings},
+    lifecycle::settings::{SettingField, Settings},
 };
 
 /// Command lines that together have every flag, each with another value than its default. Some flags exclude each other.

@@ -12,7 +12,7 @@ use std::{
 
 use sisyphus_env::platform::abstract_socket;
 
-use crate::{env::task::sleep, gateway::Gateway};
+use crate::{env::task::sleep, gateway::Gateway, server::Server};
 
 /// The variable with the socket of the service manager.
 const SOCKET: &str = "NOTIFY_SOCKET";
@@ -29,13 +29,13 @@ const LEADERLESS_POLLS_MAX: u32 = 250;
 
 /// Reports that the start is complete, once the node has caught up with a leader. So `systemctl restart` on one machine
 /// after the other keeps the majority. The unit's `TimeoutStartSec` bounds the wait for a leader's data.
-pub(super) async fn report_ready(gateway: &Gateway) {
+pub(super) async fn report_ready(server: &Server) {
     if std::env::var_os(SOCKET).is_none() {
         return;
     }
     let mut leaderless = 0;
-    while leaderless < LEADERLESS_POLLS_MAX && !has_caught_up(gateway).await {
-        leaderless += u32::from(!gateway.has_leader());
+    while leaderless < LEADERLESS_POLLS_MAX && !has_caught_up(&server.present_gateway()).await {
+        leaderless += u32::from(!server.present_gateway().has_leader());
         sleep(POLL_INTERVAL).await;
     }
     if leaderless == LEADERLESS_POLLS_MAX {

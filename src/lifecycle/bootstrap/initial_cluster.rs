@@ -27,17 +27,13 @@ use crate::{
         task::{spawn, timeout},
     },
     lifecycle::{
-        StartError,
+        PeerPorts, StartError,
         join::{ATTEMPTS_MAX, PAUSE, REQUEST_TIMEOUT, has_own_address},
     },
-    node,
-    node::Identity,
+    node::{self, Identity},
     proto::etcdserverpb::MemberListResponse,
     types::NodeId,
 };
-
-/// The member list of another node, or the reason why there is none.
-type ListResult = Result<MemberListResponse, String>;
 
 /// The steps by which a machine with an empty data directory becomes a member.
 const ADD_REMEDY: &str = "run `etcdctl member add NAME --peer-urls=URL`, then start this node with \
@@ -45,15 +41,13 @@ const ADD_REMEDY: &str = "run `etcdctl member add NAME --peer-urls=URL`, then st
 
 impl LocalMember {
     /// Determines which member a node with etcd's settings is, and enters the id of its cluster into `config`.
-    /// `is_existing` is the value of `--initial-cluster-state`. `ask` requests the members from the node at a peer
-    /// address, linearizably if its second argument is true.
-    #[doc(hidden)]
-    pub async fn of_initial_cluster<F: Future<Output = ListResult> + Send + 'static>(
+    /// `is_existing` is the value of `--initial-cluster-state`.
+    pub(in crate::lifecycle) async fn of_initial_cluster(
         config: &mut Config,
         is_existing: bool,
         disk: &Arc<dyn Disk>,
         dialer: &Dialer,
-        ask: impl Fn(&str, bool) -> F,
+        ports: &Arc<dyn PeerPorts>,
     ) -> Result<LocalMember, StartError> {
         let dir = config.data_dir.display().to_string();
         let unusable = |error| StartError::Node {
@@ -66,10 +60,10 @@ impl LocalMember {
             }
             return resume(config, disk, owner).await.map_err(unusable);
         }
-        if !is_existing && founds(config, &ask).await? {
+        if !is_existing && founds(config, ports).await? {
             return Ok(founding_member(config, &dialer.rng));
         }
-        let list = confirmed_list(config, dialer, &ask).await?;
+        let list = confirmed_list(config, dialer, ports).await?;
         let node = prepared_place(config, &list)?;
         adopt_cluster(config, cluster_of(&list));
         let members = Members::founding(list.members.iter().map(decode_member));
@@ -131,13 +125,13 @@ fn is_usable(list: &MemberListResponse) -> bool {
 /// Asks the other founders whether this one may found the cluster. False if it has to take a prepared place instead. The
 /// lists may be stale, because there may be no leader without this node. Errors: it has started before, was removed, or
 /// was added to a cluster with other founders.
-async fn founds<F: Future<Output = ListResult> + Send + 'static>(
-    config: &Config,
-    ask: &impl Fn(&str, bool) -> F,
-) -> Result<bool, ConfigError> {
+async fn founds(config: &Config, ports: &Arc<dyn PeerPorts>) -> Result<bool, ConfigError> {
     let requests: Vec<_> = other_peers(config)
-        .iter()
-        .map(|peer| spawn(timeout(DISCOVERY_TIMEOUT, ask(peer, false))))
+        .into_iter()
+        .map(|peer| {
+            let ports = ports.clone();
+            spawn(async move { timeout(DISCOVERY_TIMEOUT, ports.members(peer, false)).await })
+        })
         .collect();
     let (own, mut founds) = (config.member(), true);
     for request in requests {
@@ -162,10 +156,10 @@ async fn founds<F: Future<Output = ListResult> + Send + 'static>(
 }
 
 /// Returns the members as a majority confirms them. Errors: no other node has answered in any attempt.
-async fn confirmed_list<F: Future<Output = ListResult>>(
+async fn confirmed_list(
     config: &Config,
     dialer: &Dialer,
-    ask: &impl Fn(&str, bool) -> F,
+    ports: &Arc<dyn PeerPorts>,
 ) -> Result<MemberListResponse, StartError> {
     let peers = other_peers(config);
     if peers.is_empty() {
@@ -176,7 +170,7 @@ async fn confirmed_list<F: Future<Output = ListResult>>(
     let mut reasons = vec![String::new(); peers.len()];
     for attempt in 0..ATTEMPTS_MAX as usize {
         let at = attempt % peers.len();
-        let reason = match timeout(REQUEST_TIMEOUT, ask(&peers[at], true)).await {
+        let reason = match timeout(REQUEST_TIMEOUT, ports.members(peers[at].clone(), true)).await {
             Ok(Ok(list)) if is_usable(&list) => return Ok(list),
             Ok(Ok(_)) => "it knows no members".to_owned(),
             Ok(Err(reason)) => reason,

@@ -43,13 +43,7 @@ use self::{
     turn::{Reliance, Turn},
     wait::{CHECK_PAUSE, ClientPorts},
 };
-pub use self::{
-    api::{KubernetesError, KubernetesServer},
-    prepare::{PlannedRollout, PrepareError},
-    rollout::PeerSecrets,
-    wait::PeerPorts,
-};
-use super::Dialer;
+use super::{Dialer, PeerPorts};
 use crate::{
     cluster::{AdminCommand, Member},
     config::ConfigError,
@@ -58,6 +52,12 @@ use crate::{
     machine::Caller,
     node::Node,
     types::NodeId,
+};
+
+pub use self::{
+    api::{KubernetesError, KubernetesServer},
+    prepare::{PlannedRollout, PrepareError},
+    rollout::PeerSecrets,
 };
 
 /// The annotation of a StatefulSet that names the ConfigMap which records that the cluster has formed.

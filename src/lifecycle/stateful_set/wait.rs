@@ -5,8 +5,6 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
-
 use super::{
     StatefulSet,
     api::{KubernetesError, NAMESPACE, PODS, STATEFUL_SETS},
@@ -18,7 +16,6 @@ use crate::{
     env::task::{spawn, timeout},
     gateway::{Gateway, SHARD},
     node::Node,
-    proto::etcdserverpb::MemberListResponse,
     types::NodeId,
 };
 
@@ -27,13 +24,6 @@ const READY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The pause between two checks.
 pub(super) const CHECK_PAUSE: Duration = Duration::from_secs(2);
-
-/// The ports of the other members for their peers. A node that stops closes them last.
-#[async_trait]
-pub trait PeerPorts: Send + Sync {
-    /// Reads the members linearizably at this address. The caller sets the timeout. Errors: the cause in words.
-    async fn members(&self, address: String) -> Result<MemberListResponse, String>;
-}
 
 /// The state of this node's ports for clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -159,7 +149,7 @@ impl StatefulSet {
             let as_peer = peer.map(ToString::to_string).map(|address| {
                 let ports = self.peer_ports.clone();
                 spawn(async move {
-                    let list = timeout(READY_TIMEOUT, ports.members(address)).await;
+                    let list = timeout(READY_TIMEOUT, ports.members(address, true)).await;
                     list.ok()?.ok()?.header
                 })
             });

@@ -75,9 +75,9 @@ struct NodeShared {
 
 /// The parts of a node that end when it stops, beside those of its data shards.
 struct NodeTasks {
-    _system: ReplicaTasks,
+    system: ReplicaTasks,
     /// The tasks that belong to no replica.
-    _common: Tasks,
+    common: Tasks,
     transport: Arc<dyn Transport>,
 }
 

@@ -97,8 +97,8 @@ impl Node {
                 tags: (node.rng.fork("tags").next_u64(), 0.into()),
                 is_marked,
                 tasks: Mutex::new(Some(NodeTasks {
-                    _system: system.start(restart),
-                    _common: common,
+                    system: system.start(restart),
+                    common,
                     transport,
                 })),
                 node,

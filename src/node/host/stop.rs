@@ -22,4 +22,17 @@ impl Node {
         }
         self.stop();
     }
+
+    /// Stops the node, and waits until it uses no file. Another one can then start on the same disk, although handles of this one remain.
+    #[doc(hidden)]
+    pub async fn release(&self) {
+        let _ = self.inner.node.ask_writer(WriterJob::Close).await;
+        let tasks = self.inner.tasks.lock().take();
+        if let Some(tasks) = tasks {
+            tasks.common.abort();
+            tasks.common.join().await;
+            self.inner.sharding.release().await;
+            tasks.system.stop().await;
+        }
+    }
 }

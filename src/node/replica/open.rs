@@ -83,6 +83,7 @@ pub(crate) struct Pipeline {
 pub(crate) struct ReplicaTasks {
     applier: Tasks,
     replica_loop: Tasks,
+    reader: Reader,
 }
 
 impl Pipeline {
@@ -153,17 +154,18 @@ impl Pipeline {
         ReplicaTasks {
             applier,
             replica_loop,
+            reader: self.handle.reader.clone(),
         }
     }
 }
 
 impl ReplicaTasks {
-    /// Ends the replica whose state machine `reader` reads. Afterwards it sends no message, and uses no file.
-    pub(crate) async fn stop(self, reader: &Reader) {
+    /// Ends the replica. Afterwards it sends no message, and uses no file.
+    pub(crate) async fn stop(self) {
         self.replica_loop.abort();
         self.replica_loop.join().await;
         // The applier may wait for a flush. It is not aborted, because its last operation could reach the disk later.
-        reader.close_machine().await;
+        self.reader.close_machine().await;
         self.applier.join().await;
     }
 }

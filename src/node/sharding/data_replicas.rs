@@ -117,7 +117,7 @@ impl Sharding {
         if let Some(observer) = &node.observer {
             observer.repairs_replica(replica.id, &reason);
         }
-        self.stop_replica(&replica).await;
+        self.stop_replica(replica.id).await;
         node.findings.unmatched.set(replica.id, true);
         if let Some(recovered) = RecoveredShard::reopen(node, replica.id).await
             && self.launch(recovered).await.is_ok()
@@ -133,13 +133,13 @@ impl Sharding {
     }
 
     /// Ends the tasks of a replica. Afterwards it sends no message, and uses no file.
-    async fn stop_replica(&self, replica: &Shard) {
-        self.system.reader.detach_shard(replica.id);
-        let running = (self.tasks.lock().as_mut()).and_then(|it| it.replicas.remove(&replica.id));
+    async fn stop_replica(&self, shard: ShardId) {
+        self.system.reader.detach_shard(shard);
+        let running = (self.tasks.lock().as_mut()).and_then(|it| it.replicas.remove(&shard));
         if let Some(running) = running {
-            running.stop(&replica.reader).await;
+            running.stop().await;
         }
-        self.node.findings.forget(replica.id);
+        self.node.findings.forget(shard);
     }
 
     /// Stops this node's replica of a data shard, if there is one, and removes its data. Its term and vote stay. The node
@@ -152,9 +152,8 @@ impl Sharding {
         }
         // First: a replica that has stopped can continue only after a restart of the node, which reads its log.
         replicas::mark(disk, shard).await.map_err(failed(shard))?;
-        let replica = self.data.write().remove(&shard);
-        if let Some(replica) = replica {
-            self.stop_replica(&replica).await;
+        if self.data.write().remove(&shard).is_some() {
+            self.stop_replica(shard).await;
             tracing::info!("{shard}: stopped the replica; removing its data");
         }
         self.half_removed.lock().insert(shard);

@@ -125,6 +125,18 @@ impl Sharding {
         self.tasks.lock().take();
     }
 
+    /// Ends the tasks and the replicas, and waits until they use no file.
+    pub(super) async fn release(&self) {
+        let Some(tasks) = self.tasks.lock().take() else {
+            return;
+        };
+        tasks.common.abort();
+        tasks.common.join().await;
+        for replica in tasks.replicas.into_values() {
+            replica.stop().await;
+        }
+    }
+
     /// Ends the tasks of a node that has failed. Its replicas end by themselves, after they have handed their leadership over.
     pub(super) fn end_tasks(&self) {
         if let Some(tasks) = &*self.tasks.lock() {

@@ -39,15 +39,20 @@ pub(crate) struct FileShares {
     pub reports: usize,
 }
 
-/// Divides the files of this process among the `nodes` that it is going to start.
-pub fn divide_files_among(nodes: u64) {
+/// Divides the files and the memory of this process among the `nodes` that it is going to start.
+pub fn divide_process_among(nodes: u64) {
     NODES.store(nodes.max(1), Ordering::Relaxed);
+}
+
+/// Returns the number of nodes that share this process.
+pub(crate) fn nodes_of_process() -> u64 {
+    NODES.load(Ordering::Relaxed)
 }
 
 impl FileShares {
     /// Returns the shares of a node of this process.
     pub fn of_node() -> FileShares {
-        let files = raise_open_files() / NODES.load(Ordering::Relaxed);
+        let files = raise_open_files() / nodes_of_process();
         let shares = FileShares::of(files);
         if files < ENGINE_FILES + PORT_FILES_MIN {
             tracing::warn!(

@@ -50,7 +50,7 @@ use tokio::{
 use tonic::{Status, body::Body};
 
 pub(super) use self::{
-    files::FileShares,
+    files::{FileShares, nodes_of_process},
     http::is_grpc,
     http2::Http2Settings,
     oversized::NodeMemory,
@@ -60,7 +60,7 @@ pub(super) use self::{
     response_body::{is_plain_read, no_memory_for_response},
 };
 pub use self::{
-    files::{RESERVED_FILES, divide_files_among},
+    files::{RESERVED_FILES, divide_process_among},
     limits::ConnectionLimits,
     slots::ConnectionSlots,
     traffic::GrpcTraffic,

@@ -13,10 +13,10 @@ pub(super) async fn show(State(app): State<App>) -> Response {
     Json(with_listen_addresses(&app.settings)).into_response()
 }
 
-/// Enters one address of each list of listen URLs into `listen`, where programs of release 0.3 read it: the first that is
-/// not on loopback, if there is one. The result still loads as a file, and runs the same node.
+/// Returns the settings as programs of release 0.3 read them: with `host:port` or nothing in `listen`. The result still loads as a
+/// file, and runs the same node.
 fn with_listen_addresses(settings: &Settings) -> Settings {
-    let mut config = settings.starting_config();
+    let mut config = settings.config.clone();
     let listen = &mut config.listen;
     for address in [&mut listen.client, &mut listen.peer, &mut listen.metrics] {
         // A Unix socket has no `host:port` that a program could use.

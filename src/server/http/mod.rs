@@ -71,15 +71,14 @@ use axum::{
     routing::{MethodFilter, MethodRouter, any, get, on},
 };
 
-pub(super) use self::request::asked_timeout;
 use self::{browser::OwnNames, members::MemberReports};
-use super::{
-    metrics::Metrics, options::Settings, process_health::ProcessHealth, timeline::NodeTimeline,
-};
+use super::{metrics::Metrics, process_health::ProcessHealth, timeline::NodeTimeline};
 use crate::{
     api::auth::Authenticator, cluster::Directory, config::Config, gateway::Gateway,
-    peers::PeerSecurity, tls::TlsContext, types::Endpoint,
+    lifecycle::settings::Settings, peers::PeerSecurity, tls::TlsContext, types::Endpoint,
 };
+
+pub(super) use self::request::asked_timeout;
 
 /// State shared by all handlers.
 #[derive(Clone)]

@@ -9,7 +9,7 @@ use tonic::body::Body;
 use crate::{
     api::auth::CommonName,
     connections::{Handler, PendingResponse, RequestBody, SharedHandler, is_grpc},
-    options::StartupOptions,
+    lifecycle::settings::StartupOptions,
     tls::Security,
 };
 

@@ -121,23 +121,17 @@ pub(crate) struct OtherPeers(pub PeerSecurity);
 
 #[async_trait::async_trait]
 impl crate::lifecycle::PeerPorts for OtherPeers {
-    async fn members(&self, address: String) -> Result<MemberListResponse, String> {
-        ask_peer(self.0.clone(), address, true).await
+    async fn members(
+        &self,
+        address: String,
+        is_linearizable: bool,
+    ) -> Result<MemberListResponse, String> {
+        let url: Endpoint = address.parse().map_err(|error| explain(&error))?;
+        let query = if is_linearizable { LINEARIZABLE } else { "" };
+        let list = ask(&self.0, url, MEMBERS_PATH, query).await?;
+        let other = "it is an etcd, a port for clients, or an older release, which needs --join";
+        MemberListResponse::decode(list.ok_or(other)?).map_err(|error| explain(&error))
     }
-}
-
-/// Requests the members from the node whose address for peers is `address`. The caller sets the timeout. Errors: the
-/// cause in words.
-pub(crate) async fn ask_peer(
-    security: PeerSecurity,
-    address: String,
-    is_linearizable: bool,
-) -> Result<MemberListResponse, String> {
-    let url: Endpoint = address.parse().map_err(|error| explain(&error))?;
-    let query = if is_linearizable { LINEARIZABLE } else { "" };
-    let list = ask(&security, url, MEMBERS_PATH, query).await?;
-    let other = "it is an etcd, a port for clients, or an older release, which needs --join";
-    MemberListResponse::decode(list.ok_or(other)?).map_err(|error| explain(&error))
 }
 
 /// Asks the node at a URL for peers. Returns `None` if it does not know the question. The caller sets the timeout. Errors: the cause

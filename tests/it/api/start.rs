@@ -2,11 +2,19 @@
 
 #![expect(clippy::disallowed_methods, reason = "tests prepare directories")]
 
-use sisyphus::{config::Config, service::Server};
+use std::time::Duration;
+
+use sisyphus::{
+    config::Config,
+    gateway::Consistency,
+    lsm::LsmError,
+    machine::{Caller, KeyRange, MachineError, Query, QueryError},
+    service::Server,
+};
 
 use crate::api::{
     client::send,
-    node::{SingleNode, TIMEOUT, TempDir, config, start_beside},
+    node::{SingleNode, TIMEOUT, TempDir, config, start_beside, three_nodes},
 };
 
 async fn start_error(config: Config) -> String {
@@ -151,6 +159,49 @@ async fn data_survives_a_restart() {
     let answer = send(server.addresses().client, "GET /v1/kv/k", &[], b"").await;
     assert_eq!(answer.text(), "v");
     stop(server).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_embedded_server_starts_again_to_repair_its_state() {
+    let dir = TempDir::new();
+    let servers = three_nodes(&dir).await;
+    let server = &servers[1];
+    let address = server.addresses().client;
+    assert_eq!(send(address, "PUT /v1/kv/k", &[], b"v").await.status, 200);
+    let (failure, old) = (server.failure(), server.gateway());
+    let damage = MachineError::Storage(LsmError::Corrupt {
+        file: "shard-0/1.table".to_owned(),
+        offset: 0,
+        what: "a block",
+    });
+    old.read_error(QueryError::Machine(damage), &Caller::Cluster)
+        .await;
+    tokio::time::timeout(TIMEOUT, failure.wait()).await.unwrap();
+    assert!(failure.is_repairable());
+
+    let has_key = async || {
+        let gateway = server.gateway();
+        let query = Query::of(KeyRange::single("k".into()));
+        let read = gateway
+            .read(query, Consistency::Linearizable, &gateway.context(TIMEOUT))
+            .await;
+        read.is_ok_and(|read| read.page.kvs.len() == 1)
+    };
+    let repaired = async {
+        while !has_key().await {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(TIMEOUT, repaired).await.unwrap();
+    assert_eq!(server.failure().reason(), None);
+    assert_eq!(send(address, "GET /v1/kv/k", &[], b"").await.text(), "v");
+    assert!(
+        old.status().failure.is_some(),
+        "the old gateway is still borrowed"
+    );
+    for server in servers {
+        stop(server).await;
+    }
 }
 
 async fn stop(server: Server) {

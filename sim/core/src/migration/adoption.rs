@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use sisyphus::{node::MARKER_RECORD, rng::Rng, types::NodeId};
+use sisyphus::{lifecycle::settings::Settings, node::MARKER_RECORD, rng::Rng, types::NodeId};
 
 use super::{
     attempt::ConversionAttempt,
@@ -16,7 +16,7 @@ use super::{
 use crate::{
     disk::Drive,
     draw::log_uniform,
-    server::{CommandLine, LocalPeers, MemberFlags, PeerList, expect_refusal},
+    server::{LocalPeers, MemberFlags, PeerList, expect_refusal},
     stored_state::files_of,
     trace::SideTrace,
     workbench::Workbench,
@@ -57,7 +57,7 @@ pub(super) struct AdoptionPlan {
 /// The directory of one member.
 struct RestoredMember {
     name: String,
-    line: CommandLine,
+    line: Settings,
     bench: Arc<Workbench>,
     /// The contents of [`PATHS`].
     files: [Bytes; 2],
@@ -97,7 +97,7 @@ impl AdoptionPlan {
         let servers = members
             .iter()
             .map(|it| (it.line.clone(), it.bench.drive.clone()));
-        let rename = |line: &mut CommandLine| {
+        let rename = |line: &mut Settings| {
             if self.renames {
                 let own = line.config.member();
                 *line = command_line(&format!("new-{}", own.name), own.peer, own.client);
@@ -230,7 +230,7 @@ impl RestoredMember {
 }
 
 /// Returns the command line of a member that lists only itself.
-fn command_line(name: &str, peer: String, client: String) -> CommandLine {
+fn command_line(name: &str, peer: String, client: String) -> Settings {
     let mut line = MemberFlags::alone(name, peer, client).command_line();
     line.config.limits = limits();
     line

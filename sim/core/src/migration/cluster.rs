@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use sisyphus::{
     gateway::{Consistency, Gateway, RequestContext, SHARD},
-    lifecycle::AssembledNode,
+    lifecycle::{AssembledNode, settings::Settings},
     machine::{Caller, KeyRange, Op, Query, Txn},
     node::{Node, RequestError},
     rng::Rng,
@@ -13,11 +13,7 @@ use sisyphus::{
 };
 use tokio::time::{sleep, timeout};
 
-use crate::{
-    disk::Drive,
-    server::{CommandLine, LocalPeers},
-    workbench::as_process,
-};
+use crate::{disk::Drive, server::LocalPeers, workbench::as_process};
 
 /// The timeout of a request.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -65,8 +61,8 @@ pub(super) async fn check_history(host: &Node, known: &[KnownChange]) -> Result<
 /// Runs these servers as a cluster that takes a write on each node and loses power. Each node must then have all these writes,
 /// and the known history. The servers restart with the names of their command lines, after `edit` was applied to those.
 pub(super) async fn serve_through_power_loss(
-    mut members: Vec<(CommandLine, Drive)>,
-    edit: impl Fn(&mut CommandLine),
+    mut members: Vec<(Settings, Drive)>,
+    edit: impl Fn(&mut Settings),
     known: Vec<KnownChange>,
     rng: &Rng,
 ) -> Result<(), String> {
@@ -86,7 +82,7 @@ pub(super) async fn serve_through_power_loss(
 }
 
 async fn write_keys(
-    members: Vec<(CommandLine, Drive)>,
+    members: Vec<(Settings, Drive)>,
     keys: Vec<Bytes>,
     rng: Rng,
 ) -> Result<(), String> {
@@ -104,7 +100,7 @@ async fn write_keys(
 }
 
 async fn read_keys(
-    members: Vec<(CommandLine, Drive)>,
+    members: Vec<(Settings, Drive)>,
     keys: Vec<Bytes>,
     known: Vec<KnownChange>,
     rng: Rng,
@@ -147,7 +143,7 @@ async fn settled(node: &AssembledNode, name: &str) {
 
 async fn start_all(
     peers: &Arc<LocalPeers>,
-    members: Vec<(CommandLine, Drive)>,
+    members: Vec<(Settings, Drive)>,
     rng: &Rng,
 ) -> Result<Vec<AssembledNode>, String> {
     let mut nodes = Vec::new();

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use sisyphus::{
     config::{Config, Limits},
     env::Disk,
+    lifecycle::settings::Settings,
     migration::{MigrateError, OldDirectory},
     node::{StartError, look},
     rng::Rng,
@@ -24,7 +25,6 @@ use super::{
 use crate::{
     disk::{DiskFaults, Drive},
     plan::DiskModel,
-    server::CommandLine,
     stored_state::{files_of, read_log},
     trace::SideTrace,
     workbench::Workbench,
@@ -213,7 +213,7 @@ async fn list_store(disk: Arc<dyn Disk>) -> Result<String, StoreError> {
 }
 
 /// Returns the old command line of the member at this place of [`MEMBERS`].
-fn command_line(place: usize) -> CommandLine {
+fn command_line(place: usize) -> Settings {
     let (own, _) = MEMBERS[place];
     let addresses = |id: u64| {
         let port = 61_100 + 10 * id;
@@ -235,7 +235,7 @@ fn command_line(place: usize) -> CommandLine {
         log_bytes_kept: 1 << 20,
         ..limits()
     };
-    CommandLine::from(Config { limits, ..config })
+    Settings::from(Config { limits, ..config })
 }
 
 /// Returns the changes that the cluster of the sample has acknowledged.

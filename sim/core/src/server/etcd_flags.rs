@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use sisyphus::{
     config::{Config, ConfigError},
-    lifecycle::InitialCluster,
+    lifecycle::settings::{InitialCluster, Settings},
 };
 
-use super::CommandLine;
 use crate::draw::fingerprint;
 
 /// The peer addresses of the members by name: the value of `--initial-cluster`.
@@ -41,7 +40,7 @@ impl MemberFlags {
 
     /// Translates the flags: ids follow the order of the names, the cluster's id is a digest of the list, and the others'
     /// addresses for clients are unknown.
-    pub fn command_line(&self) -> CommandLine {
+    pub fn command_line(&self) -> Settings {
         let MemberFlags {
             name,
             client,
@@ -59,13 +58,13 @@ impl MemberFlags {
             );
         }
         let fault = || ConfigError::new("initial-cluster", name, "is invalid", "correct it");
-        CommandLine {
-            config: Config::load(&text, Vec::new()).expect("a valid configuration"),
-            initial: Some(InitialCluster {
-                is_existing: self.is_existing,
-                client_url: client.parse().expect("a valid address"),
-                fault: self.is_faulty.then(fault),
-            }),
-        }
+        let mut settings =
+            Settings::from(Config::load(&text, Vec::new()).expect("a valid configuration"));
+        settings.startup.initial_cluster = Some(InitialCluster {
+            is_existing: self.is_existing,
+            client_url: client.parse().expect("a valid address"),
+        });
+        settings.startup.initial_fault = self.is_faulty.then(fault);
+        settings
     }
 }

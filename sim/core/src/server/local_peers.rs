@@ -5,20 +5,24 @@ use std::{
     sync::{Arc, Weak},
 };
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use sisyphus::{
     client::ClientSecurity,
     cluster::Directory,
     env::{Clock, Inbound, Lane, Transport},
-    lifecycle::{AssembledNode, Dialer, StartError},
+    lifecycle::{
+        self, AssembledNode, Attachments, Dialer, DirectoryAccess, LocalMember, PeerPorts,
+        Platform, StartError, settings::Settings,
+    },
+    machine::VERSION,
     node::Node,
     rng::Rng,
     types::NodeId,
 };
 
-use super::{AcceptedStreams, CommandLine, EnteredNode, ask_nobody, open_streams};
-use crate::disk::Drive;
+use super::{AcceptedStreams, MemberListResult, ProcessDirectory, open_streams};
 
 /// The receiver of calls that leave the group: it gets the directory of the sender, and the called node.
 type OutsideCall = Box<dyn Fn(&Directory, NodeId) + Send + Sync>;
@@ -65,45 +69,37 @@ impl LocalPeers {
         })
     }
 
-    /// Returns the dialer of a server that logs in nowhere.
-    pub fn dialer(rng: Rng) -> Dialer {
-        Dialer {
+    /// Starts a server that reaches no port for peers. It runs for as long as the caller's machine does.
+    pub async fn start(
+        self: &Arc<Self>,
+        line: Settings,
+        directory: impl Into<ProcessDirectory>,
+        rng: Rng,
+    ) -> Result<AssembledNode, StartError> {
+        self.start_asking(line, directory.into(), rng, Arc::new(ClosedPorts))
+            .await
+    }
+
+    /// Starts a server that asks other members through `ports`.
+    pub async fn start_asking(
+        self: &Arc<Self>,
+        line: Settings,
+        directory: ProcessDirectory,
+        rng: Rng,
+        ports: Arc<dyn PeerPorts>,
+    ) -> Result<AssembledNode, StartError> {
+        let dialer = Dialer {
             security: ClientSecurity::default(),
             clock: Clock::system(),
             rng,
-        }
-    }
-
-    /// Starts a server. It runs for as long as the caller's machine does.
-    pub async fn start(
-        self: &Arc<Self>,
-        line: CommandLine,
-        drive: &Drive,
-        rng: Rng,
-    ) -> Result<AssembledNode, StartError> {
-        let entering = line.enter(drive, LocalPeers::dialer(rng), ask_nobody);
-        self.assemble(Box::pin(entering).await?).await
-    }
-
-    /// Does the same for one that knows which member it is.
-    pub async fn assemble(
-        self: &Arc<Self>,
-        entered: EnteredNode,
-    ) -> Result<AssembledNode, StartError> {
-        let node = entered.local.node;
-        let directory = entered.directory.clone();
-        let transport = Arc::new(LocalSender {
-            peers: Arc::downgrade(self),
-            node,
-            directory: directory.clone(),
-        });
-        let mut assembled = Box::pin(entered.assembly(transport.clone()).start()).await?;
-        let streams = AcceptedStreams::new(node, directory.clone());
-        let receiver = Arc::new((streams, assembled.host.clone()));
-        self.receivers.lock().insert(node, receiver);
-        let introductions = open_streams(directory, transport, Clock::system());
-        assembled.tasks.spawn(introductions);
-        Ok(assembled)
+        };
+        let mut platform = LocalPlatform {
+            peers: self.clone(),
+            directory,
+            dialer,
+            ports,
+        };
+        Box::pin(lifecycle::start(&line, &mut platform)).await
     }
 
     /// Returns the directory of a server of the group.
@@ -114,5 +110,67 @@ impl LocalPeers {
     /// Takes a server out of the group. Calls to it go outside from now on.
     pub fn remove(&self, node: NodeId) {
         self.receivers.lock().remove(&node);
+    }
+}
+
+/// The platform of a server of a group.
+struct LocalPlatform {
+    peers: Arc<LocalPeers>,
+    directory: ProcessDirectory,
+    dialer: Dialer,
+    ports: Arc<dyn PeerPorts>,
+}
+
+impl LocalPlatform {
+    fn sender(&self, node: NodeId, directory: &Directory) -> Arc<LocalSender> {
+        Arc::new(LocalSender {
+            peers: Arc::downgrade(&self.peers),
+            node,
+            directory: directory.clone(),
+        })
+    }
+}
+
+#[async_trait]
+impl Platform for LocalPlatform {
+    fn directory(&self) -> &dyn DirectoryAccess {
+        &self.directory
+    }
+
+    fn dialer(&self) -> Dialer {
+        self.dialer.clone()
+    }
+
+    fn peer_ports(&self) -> Arc<dyn PeerPorts> {
+        self.ports.clone()
+    }
+
+    async fn connect(&mut self, local: &LocalMember, directory: &Directory) -> Attachments {
+        Attachments {
+            transport: self.sender(local.node, directory),
+            observer: None,
+            supported_version: VERSION,
+            backups: None,
+            orchestrator: None,
+        }
+    }
+
+    async fn serve(&mut self, _: &Settings, server: &mut AssembledNode) {
+        let (node, directory) = (server.host.id(), server.directory.clone());
+        let streams = AcceptedStreams::new(node, directory.clone());
+        let receiver = Arc::new((streams, server.host.clone()));
+        self.peers.receivers.lock().insert(node, receiver);
+        let sender = self.sender(node, &directory);
+        (server.tasks).spawn(open_streams(directory, sender, Clock::system()));
+    }
+}
+
+/// The ports for peers of a network without other nodes.
+struct ClosedPorts;
+
+#[async_trait]
+impl PeerPorts for ClosedPorts {
+    async fn members(&self, _: String, _: bool) -> MemberListResult {
+        Err("connection refused".to_owned())
     }
 }

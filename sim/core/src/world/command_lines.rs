@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, path::PathBuf};
 use sisyphus::{
     config::{Advertise, Config, InitialMember, Limits, Listen, Tls},
     gateway::SHARD,
+    lifecycle::settings::Settings,
     types::{Endpoint, NodeId},
 };
 
@@ -16,7 +17,7 @@ use super::{
 use crate::{
     draw::{Stream, draw},
     plan::Deployment,
-    server::{CommandLine, MemberFlags},
+    server::MemberFlags,
 };
 
 /// The name of a cluster whose founders are listed.
@@ -86,14 +87,14 @@ impl World {
     }
 
     /// Returns the settings of `node`, without edits.
-    pub(crate) fn command_line(&self, node: NodeId) -> CommandLine {
+    pub(crate) fn command_line(&self, node: NodeId) -> Settings {
         let (machine, launch) = self.with_node(node, |state| (state.machine, state.launch.clone()));
         self.completed(self.first_command_line(machine, launch), self.limits(node))
     }
 
     /// Returns the settings of the process that `node` starts now. A node with data must not depend on its list of members once
     /// all have introduced themselves, so its operator may have edited that.
-    pub(super) fn next_command_line(&self, node: NodeId) -> CommandLine {
+    pub(super) fn next_command_line(&self, node: NodeId) -> Settings {
         let mut line = self.command_line(node);
         if self.with_node(node, |state| std::mem::take(&mut state.needs_addresses)) {
             line.config.join = self.addresses_for(node);
@@ -138,7 +139,7 @@ impl World {
     }
 
     /// Adds the settings that do not depend on the deployment.
-    fn completed(&self, mut line: CommandLine, limits: Limits) -> CommandLine {
+    fn completed(&self, mut line: Settings, limits: Limits) -> Settings {
         line.config = Config {
             auth: self.plan.api.auth(),
             backup: self.backup_schedule(),
@@ -150,7 +151,7 @@ impl World {
     }
 
     /// Returns the settings that describe the members.
-    fn first_command_line(&self, machine: NodeId, launch: LaunchSpec) -> CommandLine {
+    fn first_command_line(&self, machine: NodeId, launch: LaunchSpec) -> Settings {
         let is_pod = match self.plan.deployment {
             Deployment::EtcdFlags => return self.etcd_flags(machine, launch).command_line(),
             Deployment::Kubernetes(_) => true,
@@ -161,7 +162,7 @@ impl World {
         let is_founder = join.is_empty() && machine.0 <= self.plan.nodes;
         let lists_founders = is_pod || is_founder || self.plan.is_late_founder(machine);
         let founders = self.plan.node_ids().filter(|_| lists_founders);
-        CommandLine::from(Config {
+        Settings::from(Config {
             cluster: if is_pod { SET } else { CLUSTER }.to_owned(),
             node: if is_founder { machine } else { NodeId(0) },
             advertise: Some(self.addresses(machine, &name)),

@@ -167,7 +167,7 @@ impl Observer for ProcessObserver {
                 &[],
                 detail,
             );
-            world.replica_repairs(self.node, reason);
+            world.process_repairs(self.node, reason);
         }
     }
 

@@ -35,9 +35,11 @@ impl PeerPortClient {
             home,
         }
     }
+}
 
-    /// Requests the members from the node that listens at `address`.
-    pub async fn ask(self, address: String, linearizable: bool) -> MemberListResult {
+#[async_trait]
+impl PeerPorts for PeerPortClient {
+    async fn members(&self, address: String, linearizable: bool) -> MemberListResult {
         let world = self.world.upgrade().ok_or("the run has ended")?;
         let url: Endpoint = address.parse().map_err(|_| "an invalid address")?;
         let listener = world.nodes.lock().iter().find_map(|(node, state)| {
@@ -58,12 +60,5 @@ impl PeerPortClient {
             return list.map_err(|status| status.message().to_owned());
         }
         Err("the connection was lost".to_owned())
-    }
-}
-
-#[async_trait]
-impl PeerPorts for PeerPortClient {
-    async fn members(&self, address: String) -> MemberListResult {
-        self.clone().ask(address, true).await
     }
 }

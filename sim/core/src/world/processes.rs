@@ -208,6 +208,20 @@ impl World {
         }
     }
 
+    /// Records that `node` has stopped, and starts again within its process. Returns the number of that start.
+    pub(super) fn renew(&self, node: NodeId) -> u64 {
+        let (incarnation, server) = self.with_node(node, |state| {
+            state.incarnation += 2;
+            (state.incarnation, state.server.take())
+        });
+        self.nemesis.drop_later(Box::new(server));
+        for event in ["stopped", "started"] {
+            self.note(EventSource::Node(node), event, &[], || json!({}));
+        }
+        self.saw("a node started again within its process");
+        incarnation
+    }
+
     /// Stops `node`, and keeps it down until as many calls of [`World::release`].
     pub(crate) fn hold_down(&self, node: NodeId) {
         self.stop(node);

@@ -1,4 +1,4 @@
-//! The process of a node: the product, assembled as by `sisyphus serve`, on simulated interfaces. It finds out
+//! The process of a node: the product, under the supervisor of `sisyphus serve`, on a simulated platform. It finds out
 //! by itself which member it is.
 
 use std::{
@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use async_trait::async_trait;
 use sisyphus::{
     api::{
         auth::{Authenticator, Passwords, Tokens},
@@ -15,24 +16,27 @@ use sisyphus::{
     cluster::Directory,
     config::Config,
     env::{
-        Clock,
+        Clock, Transport,
         task::{Tasks, watch},
     },
     gateway::{Gateway, SHARD},
-    lifecycle::{AssembledNode, Dialer, StartError, is_stranded},
-    machine,
-    machine::{Command, Request, TEST_VERSION},
+    lifecycle::{
+        AssembledNode, Attachments, Dialer, DirectoryAccess, LocalMember, NodeEnd, PeerPorts,
+        Platform, StartError, Supervisor, is_stranded, settings::Settings,
+    },
+    machine::{self, Command, Request, TEST_VERSION},
     node::{Node, look},
     rng::Rng,
     rpc::proto::etcdserverpb::{
         auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
         maintenance_server::MaintenanceServer,
     },
-    types::NodeId,
+    types::{Endpoint, NodeId},
 };
 
 use super::{
     World,
+    backups::DrainedNode,
     fleet::{LaunchSpec, address_of},
     observer::ProcessObserver,
     peer_links::{PeerReceiver, PeerSender},
@@ -41,7 +45,7 @@ use super::{
 use crate::{
     api::{CallerConnections, RedisFrontEnd, Services},
     draw::{Stream, draw},
-    server::{AcceptedStreams, EnteredNode, forked, open_streams},
+    server::{AcceptedStreams, ProcessDirectory, open_streams},
 };
 
 /// The randomness of a process.
@@ -80,13 +84,23 @@ pub(super) fn start(world: &Arc<World>, node: NodeId, launch: LaunchSpec) {
     world.with_node(node, |state| state.sim_node = Some(machine.id()));
 }
 
-/// A process that starts.
+/// A process, as the platform of its node.
 struct Process {
     world: Arc<World>,
     node: NodeId,
+    /// The number of the present start, which also changes when the node starts again within the process.
     incarnation: u64,
+    directory: ProcessDirectory,
     clock: Clock,
     rng: Rng,
+    /// The URL at which it listens for peers.
+    peer_url: Endpoint,
+    transport: Option<Arc<dyn Transport>>,
+    /// The signal that ends the streams of clients, and the task of their port.
+    client_port: Option<(watch::Sender<bool>, Tasks)>,
+    drained: Option<DrainedNode>,
+    /// The time at which its port for peers was closed, in microseconds.
+    closed_us: Option<u64>,
 }
 
 /// Runs the process on `machine` until it is killed. A failure without an excuse is a violation.
@@ -99,20 +113,75 @@ async fn run(world: Arc<World>, machine: NodeId) {
         state.clock_error
     });
     clock.set_skew(offset_ms, drift_ppm);
-    let rng = draw(world.seed.get(), NODE.of(node), incarnation);
+    let mut settings = world.next_command_line(node);
+    settings.startup.zone = world.zone(node);
+    let directory = ProcessDirectory::from(world.drive(node));
+    // On an empty disk it would join again. The operator who removed it does not want that.
+    if !world.is_present(node) && matches!(look(directory.unlocked().as_ref()).await, Ok(None)) {
+        return pending().await;
+    }
     let process = Process {
-        world,
+        rng: draw(world.seed.get(), NODE.of(node), incarnation),
+        peer_url: world.listening_url(node),
+        world: world.clone(),
         node,
         incarnation,
+        directory,
         clock,
-        rng,
+        transport: None,
+        client_port: None,
+        drained: None,
+        closed_us: None,
     };
-    process.run().await;
+    let started = Box::pin(Supervisor::start(settings, process)).await;
+    // The node may have turned out to be another member.
+    let node = world.occupant(machine);
+    match started {
+        Ok(supervisor) => Box::pin(supervise(supervisor)).await,
+        // A fault has ended the process during the last step.
+        Err(_) if !world.is_running(node) => {}
+        Err(error) => world.start_failed(node, &error),
+    }
     pending().await
 }
 
-impl Process {
-    /// Returns the means to ask other members.
+/// Runs a node until it ends by itself, or has obeyed the signal to stop.
+async fn supervise(mut supervisor: Supervisor<Process>) {
+    let world = supervisor.platform.world.clone();
+    let signal = world.stop_signal(supervisor.platform.node);
+    let signal = async {
+        if signal.await.is_err() {
+            pending().await
+        }
+    };
+    let ended = supervisor.run(signal).await;
+    supervisor.platform.await_life().await;
+    let node = supervisor.platform.node;
+    let Err(end) = ended else {
+        supervisor.stop().await;
+        return world.exit_gracefully(node, supervisor.platform.closed_us);
+    };
+    world.with_node(node, |state| {
+        (state.service.take(), state.peer_service.take())
+    });
+    match end {
+        NodeEnd::Failed(_, reason) => {
+            world.process_failed(node, &format!("has stopped serving: {reason}"))
+        }
+        NodeEnd::Unreleased(_, reason) => {
+            world.process_repairs(node, &reason);
+            world.start_later(node);
+        }
+        NodeEnd::Start(error) => world.start_failed(node, &error),
+    }
+}
+
+#[async_trait]
+impl Platform for Process {
+    fn directory(&self) -> &dyn DirectoryAccess {
+        &self.directory
+    }
+
     fn dialer(&self) -> Dialer {
         Dialer {
             security: self.world.security(),
@@ -121,108 +190,46 @@ impl Process {
         }
     }
 
-    async fn run(mut self) {
-        let world = self.world.clone();
-        let node = self.node;
-        let line = world.next_command_line(node);
-        let drive = world.drive(node);
-        let peer_url = world.listening_url(node);
-        // On an empty disk it would join again. The operator who removed it does not want that.
-        if !world.is_present(node) && matches!(look(drive.boot().as_ref()).await, Ok(None)) {
-            return;
-        }
-        let ports = PeerPortClient::new(&world, Some(node));
-        let ask =
-            |address: &str, is_linearizable| ports.clone().ask(address.to_owned(), is_linearizable);
-        let entered = Box::pin(line.enter(drive, self.dialer(), ask)).await;
-        if !world.is_alive(node, self.incarnation) {
-            return;
-        }
-        match entered {
-            Ok(entered) => {
-                self.become_member(entered.local.node);
-                world.with_node(self.node, |state| {
-                    state.directory = Some(entered.directory.clone());
-                    state.peer_url = Some(peer_url);
-                });
-                self.serve(entered).await;
-            }
-            Err(StartError::Join { .. }) => world.start_later(node),
-            Err(error) => self.fail(&format!("refuses to start: {error}")),
-        }
+    fn peer_ports(&self) -> Arc<dyn PeerPorts> {
+        Arc::new(PeerPortClient::new(&self.world, Some(self.node)))
     }
 
-    /// Takes over the machine for the member that the process turns out to be.
-    fn become_member(&mut self, node: NodeId) {
-        if node != self.node {
-            self.world.hand_over(self.node, node);
-            self.node = node;
-            self.incarnation = self.world.incarnation(node);
-        }
-    }
-
-    /// Serves until a failure or the signal to stop.
-    async fn serve(self, entered: EnteredNode) {
-        let world = &self.world;
-        let node = self.node;
-        let data_dir_id = entered.local.data_dir_id;
-        let config = entered.config.clone();
-        let directory = entered.directory.clone();
-        let assembled = match Box::pin(self.assemble(entered)).await {
-            Ok(Some(assembled)) => assembled,
-            Ok(None) => return,
-            Err(error) => return self.fail(&format!("refuses to start: {error}")),
-        };
-        let (closes, stopping) = watch::channel(false);
-        let client_port = self
-            .listen(&config, &assembled.gateway, directory, stopping)
-            .await;
-        let failure = assembled.host.failure();
-        let reason = tokio::select! {
-            biased;
-            reason = failure.wait() => format!("has stopped serving: {reason}"),
-            Ok(()) = world.stop_signal(node) => {
-                let close_clients = || {
-                    closes.send_replace(true);
-                    drop(client_port);
-                    world.with_node(node, |state| state.service.take());
-                };
-                return world.stop_gracefully((node, data_dir_id), assembled, close_clients).await;
-            }
-        };
+    async fn connect(&mut self, local: &LocalMember, directory: &Directory) -> Attachments {
+        self.await_life().await;
+        self.become_member(local.node);
+        let (world, node) = (&self.world, self.node);
         world.with_node(node, |state| {
-            (state.service.take(), state.peer_service.take())
+            state.directory = Some(directory.clone());
+            state.peer_url = Some(self.peer_url.clone());
         });
-        match failure.is_repairable() {
-            true => world.process_repairs(node, &reason),
-            false => self.fail(&reason),
-        }
-    }
-
-    /// Starts the node, and connects it to its peers. Returns `None` if a fault has ended the process during the last step.
-    async fn assemble(&self, entered: EnteredNode) -> Result<Option<AssembledNode>, StartError> {
-        let world = &self.world;
-        let node = self.node;
-        let clock = &self.clock;
-        let directory = entered.directory.clone();
         let transport = Arc::new(PeerSender {
             world: Arc::downgrade(world),
             directory: directory.clone(),
             port: world.net.boot(node),
         });
-        let observer = ProcessObserver::new(world, node, self.incarnation);
-        let mut assembly = entered.assembly(transport.clone());
-        assembly.node_config.supported_version = self.supported_version();
-        assembly.environment.observer = Some(Arc::new(observer));
-        assembly.peer_ports = Some(Arc::new(PeerPortClient::new(world, Some(node))));
-        assembly.options.zone = world.zone(node);
-        assembly.backups = Some(world.backup_target(node));
-        assembly.orchestrator = world.orchestrator(node, forked(&self.dialer(), "turns"));
-        let mut assembled = assembly.start().await?;
-        if !world.is_alive(node, self.incarnation) {
-            return Ok(None);
+        self.transport = Some(transport.clone());
+        Attachments {
+            transport,
+            observer: Some(Arc::new(ProcessObserver::new(
+                world,
+                node,
+                self.incarnation,
+            ))),
+            supported_version: self.supported_version(),
+            backups: Some(world.backup_target(node)),
+            orchestrator: world.orchestrator(node, self.dialer().fork("turns")),
         }
-        let AssembledNode { host, tasks, .. } = &mut assembled;
+    }
+
+    async fn serve(&mut self, settings: &Settings, server: &mut AssembledNode) {
+        self.await_life().await;
+        let (world, node, clock) = (&self.world, self.node, &self.clock);
+        let AssembledNode {
+            host,
+            directory,
+            tasks,
+            ..
+        } = server;
         world.with_node(node, |state| {
             state.server = Some(host.clone());
             state.introduced_us.clear();
@@ -235,19 +242,77 @@ impl Process {
             streams: AcceptedStreams::new(node, directory.clone()),
         };
         world.net.attach(node, Arc::new(receiver));
+        let transport = self.transport.take().expect("it is connected");
         tasks.spawn(open_streams(directory.clone(), transport, clock.clone()));
-        if world.has_moved(node) && !world.has_etcd_flags() && is_stranded(host, &directory) {
+        if world.has_moved(node) && !world.has_etcd_flags() && is_stranded(host, directory) {
             tasks.spawn(help_stranded(
                 Arc::downgrade(world),
                 host.clone(),
-                directory,
+                directory.clone(),
             ));
         }
         if host.supported_version() == TEST_VERSION {
-            let world = Arc::downgrade(world);
-            tasks.spawn(send_test_commands(world, host.clone(), clock.clone()));
+            tasks.spawn(send_test_commands(
+                Arc::downgrade(world),
+                host.clone(),
+                clock.clone(),
+            ));
         }
-        Ok(Some(assembled))
+        let (closes, stopping) = watch::channel(false);
+        let port = self.listen(
+            &settings.config,
+            &server.gateway,
+            server.directory.clone(),
+            stopping,
+        );
+        self.client_port = Some((closes, port.await));
+    }
+
+    async fn close_clients(&mut self, server: &AssembledNode, _: Clock) {
+        if let Some((closes, _port)) = self.client_port.take() {
+            closes.send_replace(true);
+        }
+        self.world
+            .with_node(self.node, |state| state.service.take());
+        self.drained = Some(self.world.drain_clients(server).await);
+    }
+
+    async fn close_peers(&mut self, server: &AssembledNode, _: Clock) {
+        let (world, node) = (&self.world, self.node);
+        self.closed_us = Some(world.now_us());
+        let port = world.with_node(node, |state| state.peer_service.take());
+        (world.nemesis).drop_later(Box::new((port, world.net.stop(node))));
+        if let Some(drained) = self.drained.take() {
+            world.check_last_archive(server, drained);
+        }
+    }
+
+    async fn renew(&mut self, _: &Settings, reason: &str) -> Result<(), StartError> {
+        self.await_life().await;
+        let (world, node) = (&self.world, self.node);
+        world.process_repairs(node, reason);
+        self.incarnation = world.renew(node);
+        self.rng = draw(world.seed.get(), NODE.of(node), self.incarnation);
+        self.closed_us = None;
+        Ok(())
+    }
+}
+
+impl Process {
+    /// Never returns if a fault has ended the process during its last step.
+    async fn await_life(&self) {
+        if !self.world.is_alive(self.node, self.incarnation) {
+            pending().await
+        }
+    }
+
+    /// Takes over the machine for the member that the process turns out to be.
+    fn become_member(&mut self, node: NodeId) {
+        if node != self.node {
+            self.world.hand_over(self.node, node);
+            self.node = node;
+            self.incarnation = self.world.incarnation(node);
+        }
     }
 
     /// Offers the services to clients and peers. Returns the task of the port for clients.
@@ -263,7 +328,7 @@ impl Process {
         let auth = self.authenticator(config, gateway).await;
         let redis = (world.plan.has_redis())
             .then(|| RedisFrontEnd::new(gateway, auth.clone(), &self.clock, &self.rng));
-        let cluster = config.cluster_id();
+        let cluster = gateway.status().cluster;
         let frontend = Frontend::new(gateway.clone(), auth, cluster, node, &config.limits);
         let weak = Arc::downgrade(world);
         let is_healed = move || weak.upgrade().is_none_or(|world| world.is_healed());
@@ -307,11 +372,6 @@ impl Process {
             true => TEST_VERSION,
             false => machine::VERSION,
         }
-    }
-
-    /// Reports that the process cannot continue.
-    fn fail(&self, reason: &str) {
-        self.world.process_failed(self.node, reason);
     }
 }
 

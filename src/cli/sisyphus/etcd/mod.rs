@@ -29,14 +29,15 @@ mod yaml;
 use toml::{Table, Value};
 
 use self::sources::GivenSettings;
+use crate::{
+    config::{Config, ConfigError},
+    lifecycle::settings::Settings,
+};
+
 pub(super) use self::{
     arguments::{EtcdFlags, Invocation, is_program_name},
     manual::{help, manual, version},
     sources::{Notices, WARNINGS_TARGET},
-};
-use crate::{
-    config::{Config, ConfigError},
-    server::options::Settings,
 };
 
 /// Pairs of a path in the configuration file and a value. A later one overrides an earlier one.

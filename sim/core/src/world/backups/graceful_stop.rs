@@ -2,7 +2,6 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use parking_lot::Mutex;
 use sisyphus::{
     gateway::SHARD,
     lifecycle::AssembledNode,
@@ -21,6 +20,16 @@ const ARCHIVE_US: u64 = 3_900_000;
 
 /// The time that a node waits for its log to close at most, in microseconds, less a margin.
 const CLOSE_US: u64 = 500_000;
+
+/// A stopping node at the time when its last client had its response.
+pub(in crate::world) struct DrainedNode {
+    drained_us: u64,
+    applied: Index,
+    /// The data directories of the members that it knew.
+    ids: BTreeSet<u64>,
+    /// The number of its failed backups.
+    failures: Option<u64>,
+}
 
 impl World {
     /// Returns the signal that asks the serving process of `node` to stop.
@@ -55,56 +64,56 @@ impl World {
         indexes.find(is_readable).unwrap_or(applied) + 1
     }
 
-    /// Stops the calling process of `node` in the product's order. `close_clients` ends its service.
-    pub(in crate::world) async fn stop_gracefully(
+    /// Gives the last requests of a node's clients their time, after its port has closed.
+    pub(in crate::world) async fn drain_clients(&self, server: &AssembledNode) -> DrainedNode {
+        tokio::time::sleep(DRAIN).await;
+        DrainedNode {
+            drained_us: self.now_us(),
+            applied: server.host.standing(SHARD).map_or(0, |raft| raft.applied),
+            ids: server.gateway.members().data_dir_ids().collect(),
+            failures: self.backup_failures(server.host.id()),
+        }
+    }
+
+    /// Shows the oracles that a node has had its time to archive what it had applied when it was drained.
+    pub(in crate::world) fn check_last_archive(
         &self,
-        (node, data_dir_id): (NodeId, u64),
-        running: AssembledNode,
-        close_clients: impl FnOnce(),
+        server: &AssembledNode,
+        drained: DrainedNode,
     ) {
-        let (host, gateway) = (running.host.clone(), running.gateway.clone());
-        let failures = || self.backups.lock().failures.get(&node).copied();
-        let drained = Mutex::new(None);
-        let drain = async {
-            close_clients();
-            tokio::time::sleep(DRAIN).await;
-            let applied = host.standing(SHARD).map_or(0, |raft| raft.applied);
-            let ids: BTreeSet<u64> = gateway.members().data_dir_ids().collect();
-            *drained.lock() = Some((self.now_us(), applied, ids, failures()));
-        };
-        let closed_us = Mutex::new(None);
-        let close_peers = async {
-            *closed_us.lock() = Some(self.now_us());
-            let port = self.with_node(node, |state| state.peer_service.take());
-            self.nemesis
-                .drop_later(Box::new((port, self.net.stop(node))));
-            let Some((drained_us, applied, ids, failed)) = drained.lock().take() else {
-                return;
+        let (host, node) = (&server.host, server.host.id());
+        // A node that the members do not list cannot tell whose backups it sees.
+        let was_hindered = !drained
+            .ids
+            .contains(&server.directory.watch().borrow().data_dir_id)
+            || self.backup_failures(node) != drained.failures
+            || host.failure().reason().is_some()
+            || self.now_us() > drained.drained_us + ARCHIVE_US;
+        if let Some(raft) = host.standing(SHARD).filter(|_| !was_hindered) {
+            let stopped = BackupEvent::Stopped {
+                drained_us: drained.drained_us,
+                applied: drained.applied,
+                first: raft.first.max(self.first_with_changes(host)),
+                ids: &drained.ids,
             };
-            // A node that the members do not list cannot tell whose backups it sees.
-            let was_hindered = !ids.contains(&data_dir_id)
-                || failures() != failed
-                || host.failure().reason().is_some()
-                || self.now_us() > drained_us + ARCHIVE_US;
-            if let Some(raft) = host.standing(SHARD).filter(|_| !was_hindered) {
-                let stopped = BackupEvent::Stopped {
-                    drained_us,
-                    applied,
-                    first: raft.first.max(self.first_with_changes(&host)),
-                    ids: &ids,
-                };
-                self.backup_event(node, stopped);
-            }
-        };
-        Box::pin(running.stop(|_| drain, |_| close_peers)).await;
-        let closed_us = closed_us.lock().take();
+            self.backup_event(node, stopped);
+        }
+    }
+
+    /// Ends the calling process of `node`, which has stopped gracefully. Its port for peers was closed at `closed_us`.
+    pub(in crate::world) fn exit_gracefully(&self, node: NodeId, closed_us: Option<u64>) {
+        let server = self.with_node(node, |state| state.server.clone());
         if closed_us.is_some_and(|us| self.now_us() < us + CLOSE_US)
-            && host.failure().reason().is_none()
+            && server.is_some_and(|it| it.failure().reason().is_none())
         {
             self.take_shortened_image(node);
         }
         self.saw("a node stopped gracefully");
         self.with_node(node, |state| state.has_obeyed_signal = true);
         self.stop(node);
+    }
+
+    fn backup_failures(&self, node: NodeId) -> Option<u64> {
+        self.backups.lock().failures.get(&node).copied()
     }
 }

@@ -2,19 +2,18 @@
 
 use std::{sync::Arc, time::Duration};
 
-use bytes::Bytes;
 use sisyphus::{
-    cluster::{Member, Members},
-    config::{HistoryLimit, Limits},
-    env::{Clock, Lane, MemDisk, Transport},
+    config::Config,
+    env::{MemDisk, task::Tasks},
     gateway::{Consistency, Gateway, RangePages, RequestContext},
-    machine::{Caller, Expiry, KeyRange, KeyValue, Op, Query, Txn, VERSION},
-    node::{Environment, Node, NodeConfig, RequestError},
+    lifecycle::{founding_member, node_config},
+    machine::{Caller, Expiry, KeyRange, KeyValue, Op, Query, Txn},
+    node::{Node, NodeConfig, RequestError},
     rng::Rng,
-    types::{NodeId, Revision},
+    types::Revision,
 };
 
-use crate::{oracle::backups::RestoredImage, trace::describe_difference};
+use crate::{oracle::backups::RestoredImage, server::LocalPeers, trace::describe_difference};
 
 /// The timeout of each request.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -26,49 +25,34 @@ const WRITES: usize = 40;
 pub(in crate::world) struct LoneNode {
     pub host: Node,
     pub gateway: Gateway,
-}
-
-/// The network of a cluster with one member.
-struct LoneTransport;
-
-impl Transport for LoneTransport {
-    fn send(&self, _: NodeId, _: Lane, _: Bytes) {}
+    _tasks: Tasks,
 }
 
 /// Returns the settings of the node.
+fn lone_settings() -> Config {
+    let text = "cluster = 'lone'\nnode = 1\nhistory = 'forever'\nlimits = { tick_ms = 50, election_ticks = 5 }\n\
+members = [{ id = 1, peer = 'lone:1', client = 'lone:2' }]";
+    Config::load(text, Vec::new()).expect("a valid configuration")
+}
+
+/// Returns the owner that a restore or an import gives to its directory.
 pub(in crate::world) fn lone_config() -> NodeConfig {
-    let node = NodeId(1);
-    NodeConfig {
-        cluster: 2,
-        node,
-        name: node.to_string(),
-        data_dir_id: 1,
-        founders: Members::founding([Member::new(node)]),
-        returns: false,
-        history: HistoryLimit::Forever,
-        supported_version: VERSION,
-        limits: Limits {
-            tick_ms: 50,
-            election_ticks: 5,
-            ..Limits::default()
-        },
-    }
+    let config = lone_settings();
+    node_config(&config, &founding_member(&config, &Rng::new(0)))
 }
 
 impl LoneNode {
     /// Starts the node. Errors: the reason why it does not.
     pub async fn start(disk: Arc<MemDisk>, rng: Rng) -> Result<LoneNode, String> {
-        let environment = Environment {
-            disk,
-            transport: Arc::new(LoneTransport),
-            clock: Clock::system(),
-            rng,
-            observer: None,
-        };
-        let host = Box::pin(Node::start(lone_config(), environment)).await;
-        let host = host.map_err(|error| error.to_string())?;
-        let gateway = Gateway::new(host.clone(), Clock::system(), lone_config().limits);
-        Ok(LoneNode { host, gateway })
+        let started = LocalPeers::isolated()
+            .start(lone_settings().into(), disk, rng)
+            .await;
+        let node = started.map_err(|error| error.to_string())?;
+        Ok(LoneNode {
+            host: node.host,
+            gateway: node.gateway,
+            _tasks: node.tasks,
+        })
     }
 
     /// Returns the context of a request.

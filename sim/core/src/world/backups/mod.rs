@@ -22,6 +22,7 @@ use sisyphus::{config::BackupSchedule, env::Clock, rng::Rng, types::NodeId};
 use tokio::sync::oneshot;
 
 pub(super) use self::{
+    graceful_stop::DrainedNode,
     lone_node::{LoneNode, lone_config},
     restores::RestoredFounder,
     sources::RestoreInput,

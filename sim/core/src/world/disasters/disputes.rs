@@ -44,13 +44,12 @@ impl World {
         })
     }
 
-    /// Restarts a node that has marked a replica as outvoted, or has tried to on a failing drive.
-    pub(in crate::world) fn restart_outvoted(&self, node: NodeId, reason: &str) {
+    /// Records that a node has marked a replica as outvoted, and must not start with its state.
+    pub(in crate::world) fn expect_quarantine(&self, node: NodeId, reason: &str) {
         self.saw("a diverged replica was quarantined");
         if self.is_sound(node) && outvoted_shard(reason) == Some(SHARD) {
             self.monitor.lock().oracles.quarantined(node);
         }
-        self.start_later(node);
     }
 
     /// Chooses the replica of `node` in its dispute. Returns true if the node has accepted that.

@@ -11,15 +11,11 @@ use std::{
     time::Duration,
 };
 
-use sisyphus::{node::look, rng::Rng, types::NodeId};
+use sisyphus::{lifecycle::settings::Settings, node::look, rng::Rng, types::NodeId};
 use tokio::time::sleep;
 
 use crate::{
-    disk::Drive,
-    oracle::Violation,
-    plan::Deployment,
-    server::{CommandLine, LocalPeers},
-    workbench::as_process,
+    disk::Drive, oracle::Violation, plan::Deployment, server::LocalPeers, workbench::as_process,
     world::World,
 };
 
@@ -55,7 +51,7 @@ impl World {
 
 /// A former member, and the survivor as it knows it.
 struct FormerMember {
-    line: CommandLine,
+    line: Settings,
     drive: Drive,
     survivor: NodeId,
     survivor_dir: u64,

@@ -11,14 +11,15 @@ use std::{
     time::Duration,
 };
 
-use sisyphus::{rng::Rng, rpc::proto::etcdserverpb::Member, types::NodeId};
+use async_trait::async_trait;
+use sisyphus::{lifecycle::PeerPorts, rng::Rng, rpc::proto::etcdserverpb::Member, types::NodeId};
 use tokio::time::{sleep, timeout};
 
 use crate::{
     disk::Drive,
     draw::{Stream, draw},
     oracle::Violation,
-    server::{LocalPeers, MemberFlags, unless_refused},
+    server::{MemberFlags, MemberListResult, unless_refused},
     workbench::{Workbench, as_process},
     world::{World, fleet::address_of, peer_ports::PeerPortClient},
 };
@@ -213,35 +214,53 @@ impl World {
     ) -> Result<(), String> {
         let evidence = start.evidence;
         let own = &start.flags.peers[&start.flags.name];
-        let is_informed = Arc::new(AtomicBool::new(evidence.is_none()));
-        let ask = |address: &str, is_linearizable| {
-            let answer = PeerPortClient::new(&self, None).ask(address.to_owned(), is_linearizable);
-            let is_informed = is_informed.clone();
-            let own = own.clone();
-            async move {
-                if is_cut_off {
-                    return Err("no route to host".to_owned());
-                }
-                let list = answer.await?;
-                let shows_mistake = evidence.is_some_and(|it| it.is_in(&list.members, &own));
-                is_informed.fetch_or(shows_mistake, Ordering::Relaxed);
-                Ok(list)
-            }
-        };
+        let ports = Arc::new(WitnessedPorts {
+            ports: (!is_cut_off).then(|| PeerPortClient::new(&self, None)),
+            evidence,
+            own: own.clone(),
+            is_informed: AtomicBool::new(evidence.is_none()),
+        });
         let mut line = start.flags.command_line();
         line.config.limits = self.plan.limits.clone();
-        let entering = Box::pin(line.enter(&start.drive, LocalPeers::dialer(rng), ask));
-        let Some(entered) = unless_refused(&start.drive, entering).await? else {
+        let name = &start.flags.name;
+        let outsiders = self.outsiders(format!("{name} on an empty disk"), Arc::default());
+        let starting = async {
+            outsiders
+                .start_asking(line, (&start.drive).into(), rng, ports.clone())
+                .await
+        };
+        let Some(_stray) = unless_refused(&start.drive, starting).await? else {
             self.saw("a wrong start was refused");
             return Ok(());
         };
-        let name = &start.flags.name;
-        if is_informed.load(Ordering::Relaxed) {
+        if ports.is_informed.load(Ordering::Relaxed) {
             return Err(format!("{name} starts, although {}", start.mistake));
         }
-        let outsiders = self.outsiders(format!("{name} on an empty disk"), Arc::default());
-        let _stray = outsiders.assemble(entered).await;
         sleep(STRAY_TIME).await;
         Ok(())
+    }
+}
+
+/// The ports for peers as a wrong start reaches them.
+struct WitnessedPorts {
+    /// `None` if it is cut off.
+    ports: Option<PeerPortClient>,
+    evidence: Option<ListFact>,
+    /// Its own peer address.
+    own: String,
+    /// True once it has had the evidence of its mistake, or if it needs none.
+    is_informed: AtomicBool,
+}
+
+#[async_trait]
+impl PeerPorts for WitnessedPorts {
+    async fn members(&self, address: String, is_linearizable: bool) -> MemberListResult {
+        let ports = self.ports.as_ref().ok_or("no route to host")?;
+        let list = ports.members(address, is_linearizable).await?;
+        let shows_mistake = self
+            .evidence
+            .is_some_and(|it| it.is_in(&list.members, &self.own));
+        self.is_informed.fetch_or(shows_mistake, Ordering::Relaxed);
+        Ok(list)
     }
 }

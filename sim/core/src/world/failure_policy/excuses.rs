@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::json;
-use sisyphus::{node::Status, types::NodeId};
+use sisyphus::{lifecycle::StartError, node::Status, types::NodeId};
 
 use crate::{disk::BAD_SECTOR, oracle::Violation, trace::EventSource, world::World};
 
@@ -123,24 +123,22 @@ impl World {
         }
     }
 
-    /// Handles a process that ends to have its damaged state replaced at the next start: a violation, unless it
-    /// names a file that was damaged.
-    pub(in crate::world) fn process_repairs(&self, node: NodeId, reason: &str) {
-        match self.excuse(node, reason) {
-            Some(Excuse::DamagedData) => self.start_later(node),
-            Some(Excuse::Quarantine) => self.restart_outvoted(node, reason),
-            _ => self.process_failed(node, reason),
+    /// Handles a process whose node does not start.
+    pub(in crate::world) fn start_failed(&self, node: NodeId, error: &StartError) {
+        match error {
+            StartError::Join { .. } => self.start_later(node),
+            _ => self.process_failed(node, &format!("refuses to start: {error}")),
         }
     }
 
-    /// Handles a data replica that starts again to have its state replaced: a violation, unless its process could have ended for that.
-    pub(in crate::world) fn replica_repairs(&self, node: NodeId, reason: &str) {
+    /// Handles a node or a data replica that starts again to repair itself: a violation, unless it has an excuse.
+    pub(in crate::world) fn process_repairs(&self, node: NodeId, reason: &str) {
         match self.excuse(node, reason) {
-            Some(Excuse::Quarantine) => self.saw("a diverged replica was quarantined"),
+            Some(Excuse::Quarantine) => self.expect_quarantine(node, reason),
             Some(_) => {}
             None => self.report(Violation::new(
                 "PAN",
-                format!("{node} repairs a replica: {reason}"),
+                format!("{node} starts again: {reason}"),
             )),
         }
     }

@@ -4,7 +4,7 @@
 //! and its place in `sicli config show` follow from these two.
 //!
 //! Programs build a [`Config`] and its parts from literals, so these types cannot get further fields. [`Settings`]
-//! converts from a [`Config`], and keeps it as the view that the layers below take. [`Config::load`] refuses the other
+//! converts from a [`Config`] once, and keeps it as the view that the layers below take. [`Config::load`] refuses the other
 //! sections, so that a program which cannot apply a setting does not ignore it.
 //!
 //! Invariants:
@@ -29,7 +29,7 @@ pub use self::{
     fields::{FIELDS, SettingField, SettingFlag},
     resp::RespOptions,
     security::SecurityOptions,
-    startup::{ListenAddress, StartupOptions},
+    startup::{InitialCluster, ListenAddress, StartupOptions},
     typed::ValueForm,
 };
 use crate::config::{Config, ConfigError};
@@ -58,26 +58,20 @@ impl Settings {
     pub fn load(text: &str, paths: Vec<(String, Value)>) -> Result<Settings, ConfigError> {
         let mut table = Config::merge(text, paths)?;
         typed::convert(&mut table)?;
-        let settings = Settings {
+        let mut settings = Settings {
             api: take_section(&mut table, "api")?,
             resp: take_section(&mut table, "resp")?,
             security: take_section(&mut table, "security")?,
             snapshot: take_section(&mut table, "snapshot")?,
             startup: take_section(&mut table, "startup")?,
-            config: Config::load("", table.into_iter().collect())?,
+            ..Config::load("", table.into_iter().collect())?.into()
         };
         settings.api.check()?;
         settings.resp.check()?;
         settings.security.check(&settings.config)?;
         settings.startup.check(&settings.config)?;
+        settings.startup.set_first_addresses(&mut settings.config);
         Ok(settings)
-    }
-
-    /// Returns the view with which a node starts. It listens on the first address of each list of listen URLs.
-    pub fn starting_config(&self) -> Config {
-        let mut config = self.config.clone();
-        self.startup.set_first_addresses(&mut config);
-        config
     }
 }
 

@@ -6,7 +6,6 @@ use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
 use crate::{
     config::{Config, ConfigError},
-    lifecycle::InitialCluster,
     machine::{SHARDS_MAX, ZONE_BYTES_MAX},
     types::{Endpoint, Scheme},
 };
@@ -47,9 +46,6 @@ pub struct StartupOptions {
     pub zone: String,
     /// The memory that the node may use, in bytes; `None` for the limit of its control group.
     pub memory_bytes: Option<u64>,
-    /// The memory budget that applies to this process, in bytes; `None` if it has none.
-    #[serde(skip)]
-    pub memory_budget: Option<u64>,
     /// The size of the store from which on the health report warns, in bytes. Nothing is refused.
     pub quota_bytes: Option<NonZero<u64>>,
     /// False turns etcd's JSON API off.
@@ -61,7 +57,7 @@ pub struct StartupOptions {
     #[serde(skip)]
     pub force_new_cluster: bool,
     /// The way into the cluster, if etcd's settings describe the members.
-    pub initial_cluster: Option<InitialClusterOptions>,
+    pub initial_cluster: Option<InitialCluster>,
     /// The fault of etcd's initial settings. It is an error only for an empty data directory.
     #[serde(skip)]
     pub initial_fault: Option<ConfigError>,
@@ -70,12 +66,13 @@ pub struct StartupOptions {
 /// The section `[startup.initial_cluster]`, which makes a node follow etcd's rules for members.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct InitialClusterOptions {
+pub struct InitialCluster {
     /// True if an empty data directory takes a prepared place instead of bootstrapping the cluster.
-    existing: bool,
+    #[serde(rename = "existing")]
+    pub is_existing: bool,
     /// The URL for clients that the node publishes.
     #[serde(deserialize_with = "deserialize_url")]
-    client_url: Endpoint,
+    pub client_url: Endpoint,
 }
 
 /// An address to listen on, with the kinds of connections that it accepts.
@@ -263,16 +260,6 @@ impl StartupOptions {
             &self.listen_metrics_urls,
         ];
         lists.map(|urls| ListenAddress::of_urls(urls))
-    }
-
-    /// Returns the way into the cluster, if the node follows etcd's rules for members.
-    pub(crate) fn initial_cluster(&self) -> Option<InitialCluster> {
-        let initial = self.initial_cluster.as_ref()?;
-        Some(InitialCluster {
-            is_existing: initial.existing,
-            client_url: initial.client_url.clone(),
-            fault: self.initial_fault.clone(),
-        })
     }
 
     /// Enters the first address of each list into `config`, in the order of [`ListenAddress::of_urls`].

@@ -49,7 +49,7 @@ impl RespOptions {
     }
 
     /// Returns the settings of the front end.
-    pub(crate) fn settings(&self) -> Result<RespSettings, ConfigError> {
+    pub fn settings(&self) -> Result<RespSettings, ConfigError> {
         let confine = |prefix: &String| {
             RedisDatabase::confined_to(prefix).map_err(|problem| {
                 let remedy = "use another one, for example --resp-prefix /redis/";

@@ -2,12 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    api::grpc::{Frontend, MaintenanceService},
-    migration::ScratchSpace,
-    ports::Ports,
-};
-
 /// The file that `Maintenance.Snapshot` sends.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -31,19 +25,5 @@ impl SnapshotOptions {
     /// Returns true if the node serves the backup jobs of an etcd.
     pub fn is_for_etcd(&self) -> bool {
         self.format == SnapshotFormat::Etcd
-    }
-}
-
-impl Ports<'_> {
-    /// Returns the Maintenance service, which sends snapshots in the configured format.
-    pub(crate) fn maintenance(&self, frontend: Frontend) -> MaintenanceService {
-        let service = MaintenanceService::new(frontend);
-        let (disk, reserve_bytes) = self.host.scratch_space();
-        match self.settings.snapshot.format {
-            SnapshotFormat::Sisyphus => service,
-            SnapshotFormat::Etcd => {
-                service.with_etcd_snapshots(ScratchSpace::new(disk, reserve_bytes))
-            }
-        }
     }
 }

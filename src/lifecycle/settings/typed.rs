@@ -104,7 +104,7 @@ pub fn convert(table: &mut Table) -> Result<(), ConfigError> {
 
 #[cfg(test)]
 mod tests {
-    use crate::options::Settings;
+    use crate::lifecycle::settings::Settings;
 
     #[test]
     fn fields_have_the_forms_of_flags() {
