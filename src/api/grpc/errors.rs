@@ -189,7 +189,10 @@ mod tests {
     use tonic::Code;
 
     use super::*;
-    use crate::{api::etcd::is_not_done, types::RequestId};
+    use crate::{
+        api::etcd::{is_not_done, reason_of},
+        types::RequestId,
+    };
 
     fn bad_revision(asked: u64) -> RequestError {
         Refusal::BadRevision {
@@ -252,6 +255,48 @@ mod tests {
         for (status, code, message) in cases {
             assert_eq!((status.code(), status.message()), (code, message));
             assert!(is_not_done(&status), "{message}");
+        }
+    }
+
+    #[test]
+    fn a_status_has_the_reason_where_clients_of_earlier_releases_find_it() {
+        let timed_out = "etcdserver: request timed out";
+        let behind = "shard 2 is unavailable, or behind on this node";
+        let late = "the outcome is unknown: shard 12: no response within the deadline";
+        let large = "9 bytes in the value exceed the maximum of 8 (`limits.value_bytes_max`)";
+        let cases = [
+            (
+                RequestError::Unavailable(behind.into()),
+                format!("{timed_out}: {behind}"),
+                behind,
+            ),
+            (
+                RequestError::Unknown("shard 12: no response within the deadline".into()),
+                format!("{timed_out}: {late}"),
+                late,
+            ),
+            (
+                RequestError::Unavailable("shard 0 has the leases".into()),
+                timed_out.to_owned(),
+                "shard 0 has the leases",
+            ),
+            (
+                RequestError::Unavailable("too many requests: no memory".into()),
+                "etcdserver: too many requests".to_owned(),
+                "no memory",
+            ),
+            (
+                RequestError::Invalid(large.into()),
+                "etcdserver: request is too large".to_owned(),
+                large,
+            ),
+        ];
+        for (error, message, reason) in cases {
+            let status = of_request(error);
+            assert_eq!(
+                (status.message(), reason_of(&status)),
+                (&message[..], Some(reason))
+            );
         }
     }
 

@@ -222,6 +222,35 @@ fn only_a_member_can_report_a_second_process() {
 }
 
 #[test]
+fn the_rejections_that_stop_a_node_keep_the_texts_of_release_0_4() {
+    let second = "another process runs as n1, on a copy of the same data directory";
+    let replaced = "the cluster was replaced by `force-new-cluster` on n2";
+    let receiver = directory(2, 3);
+    receiver.set_former_dirs(vec![7]);
+    let open = |process, receiver_dir| {
+        let stated = StatedIds {
+            process: Some(process),
+            receiver_dir,
+            is_published: false,
+        };
+        receiver.accept_from(view(1, 3).hello(NodeId(2)), stated)
+    };
+    let _first = open(1, None).unwrap();
+    assert_eq!(open(2, None).unwrap_err().reason, second);
+    assert_eq!(open(1, Some(7)).unwrap_err().reason, replaced);
+
+    let sender = directory(1, 3);
+    sender.rejected_by(NodeId(2), second);
+    sender.rejected_by(NodeId(2), replaced);
+    assert_eq!(
+        reports(&sender).original,
+        Some(format!("n2 reports that {second}"))
+    );
+    assert_eq!(reports(&sender).successor.as_deref(), Some(replaced));
+    assert!(!sender.is_rejected(), "neither counts as a dismissal");
+}
+
+#[test]
 fn a_sender_that_expects_another_data_directory_is_rejected() {
     let receiver = directory(1, 3);
     receiver.set_former_dirs(vec![7]);
