@@ -6,6 +6,7 @@ pub mod fields;
 pub mod framing;
 pub mod generated;
 pub mod metadata;
+pub mod released;
 
 pub use buffers::Buffered;
 use sisyphus_base::types;

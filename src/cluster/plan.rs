@@ -239,10 +239,8 @@ fn replace(
         name: String::new(),
         ..before
     })?;
-    let predecessor = match membership.learners.get(&old) {
-        Some(Aim::Replace(first)) => *first,
-        _ => old,
-    };
+    let aim = membership.learners.get(&old);
+    let predecessor = aim.and_then(|aim| aim.replaces()).unwrap_or(old);
     for id in [old, predecessor] {
         let holder = members.get(id).filter(|it| it.listens_at(&peer));
         if let Some(holder) = holder.cloned() {
@@ -253,7 +251,7 @@ fn replace(
         }
     }
     let id = members.add(name, peer)?;
-    let changes = match membership.learners.get(&old) {
+    let changes = match aim {
         Some(aim) => vec![
             MembershipChange::Remove(old),
             MembershipChange::AddLearner(id, *aim),

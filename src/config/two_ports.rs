@@ -9,7 +9,7 @@
 //! | no `history` beside an address for HTTP | `"forever"`, because 0.1 kept all revisions |
 //!
 //! The second address has no field of its own, because programs construct [`Config`] and [`Listen`](super::Listen) with
-//! all their fields.
+//! all their fields. The server's settings take it out at once ([`Config::take_listen_http`]).
 
 use toml::{Table, Value};
 
@@ -126,6 +126,15 @@ pub(super) fn split(listen: &str) -> (&str, Option<&str>) {
 }
 
 impl Config {
+    /// Removes the address for HTTP from `listen.client`, and returns it.
+    #[doc(hidden)]
+    pub fn take_listen_http(&mut self) -> Option<String> {
+        let (client, http) = split(self.listen.client.as_deref()?);
+        let http = http?.to_owned();
+        self.listen.client = Some(client.to_owned());
+        Some(http)
+    }
+
     /// The name of [`Config::listen_client`] in release 0.1.
     pub fn listen_grpc(&self) -> String {
         self.listen_client()

@@ -24,6 +24,14 @@ const DEFERRED_BYTES_MAX: u64 = 64 << 10;
 impl Aim {
     /// The aim of a standby.
     pub const STANDBY: Aim = Aim::Replace(NodeId(0));
+
+    /// Returns the member whose place a learner with this aim takes; `None` also for a standby.
+    pub fn replaces(self) -> Option<NodeId> {
+        match self {
+            Aim::STANDBY | Aim::Stay | Aim::Vote => None,
+            Aim::Replace(old) => Some(old),
+        }
+    }
 }
 
 #[doc(hidden)]

@@ -139,8 +139,10 @@ fn socket_lists(settings: &Settings) -> [SocketList; 5] {
             }
         };
     let http = settings.startup.http_addresses();
-    // Release 0.1 had a port of its own for HTTP.
-    let former = Some(config.listen_http()).filter(|it| *it != config.listen_client());
+    let former = settings
+        .listen_http
+        .clone()
+        .filter(|it| *it != config.listen_client());
     [
         list(
             "metrics",

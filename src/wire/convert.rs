@@ -13,7 +13,7 @@ use prost::Message as _;
 use thiserror::Error;
 
 use super::{
-    Envelope, PeerBody, StateHash,
+    Envelope, PeerBody, StateHash, StateReport,
     proto::peer::{self, envelope},
 };
 use crate::{
@@ -63,22 +63,20 @@ type Result<T> = std::result::Result<T, ConvertError>;
 
 /// Encodes an envelope as a frame. Panics if a Raft message names other nodes than its envelope.
 pub fn encode(envelope: &Envelope) -> Bytes {
-    encode_with(envelope, &())
-}
-
-/// Does the same, with the fields of another message after those of the envelope.
-pub(super) fn encode_with(envelope: &Envelope, more: &impl prost::Message) -> Bytes {
+    let report = match envelope.body {
+        PeerBody::StateHash(_, report) => report.map(StateReport::encode),
+        _ => None,
+    };
     let message = peer::Envelope {
         cluster: envelope.cluster,
         shard: envelope.shard.0,
         from: envelope.from.0,
         to: envelope.to.0,
         body: Some(body_out(envelope)),
+        report,
     };
-    let bytes = message.encoded_len() + more.encoded_len();
-    let mut frame = BytesMut::with_capacity(bytes + CHECKSUM_BYTES);
+    let mut frame = BytesMut::with_capacity(message.encoded_len() + CHECKSUM_BYTES);
     message.encode_raw(&mut frame);
-    more.encode_raw(&mut frame);
     let checksum = codec::checksum(&frame);
     frame.put_u32_le(checksum);
     frame.freeze()
@@ -109,7 +107,7 @@ pub fn decode(frame: Bytes) -> Result<Envelope> {
         shard: ShardId(message.shard),
         from,
         to,
-        body: body_in(from, to, body)?,
+        body: body_in(from, to, body, message.report)?,
     })
 }
 
@@ -132,7 +130,7 @@ fn body_out(envelope: &Envelope) -> envelope::Body {
         PeerBody::SnapshotOffer(offer) => envelope::Body::SnapshotOffer(snapshot::offer_out(offer)),
         PeerBody::SnapshotChunk(chunk) => envelope::Body::SnapshotChunk(snapshot::chunk_out(chunk)),
         PeerBody::SnapshotAck(ack) => envelope::Body::SnapshotAck(snapshot::ack_out(ack)),
-        PeerBody::StateHash(StateHash { index, hash }) => {
+        PeerBody::StateHash(StateHash { index, hash }, _) => {
             envelope::Body::StateHash(peer::StateHash {
                 index: *index,
                 hash: *hash,
@@ -143,7 +141,12 @@ fn body_out(envelope: &Envelope) -> envelope::Body {
     }
 }
 
-fn body_in(from: NodeId, to: NodeId, body: envelope::Body) -> Result<PeerBody> {
+fn body_in(
+    from: NodeId,
+    to: NodeId,
+    body: envelope::Body,
+    report: Option<peer::StateReport>,
+) -> Result<PeerBody> {
     Ok(match body {
         envelope::Body::Raft(message) => {
             let term = term_in(message.term, "raft.term")?;
@@ -166,10 +169,8 @@ fn body_in(from: NodeId, to: NodeId, body: envelope::Body) -> Result<PeerBody> {
                 "state_hash.index",
                 "before the first entry",
             )?;
-            PeerBody::StateHash(StateHash {
-                index: state.index,
-                hash: state.hash,
-            })
+            let peer::StateHash { index, hash } = state;
+            PeerBody::StateHash(StateHash { index, hash }, report.map(StateReport::decode))
         }
         envelope::Body::SnapshotRequest(_) => PeerBody::SnapshotRequest,
         envelope::Body::SpaceReport(report) => PeerBody::SpaceReport(report.low),

@@ -1,6 +1,6 @@
 //! The messages between nodes.
 
-use super::{Forward, ForwardReply, SnapshotAck, SnapshotChunk, SnapshotOffer};
+use super::{Forward, ForwardReply, SnapshotAck, SnapshotChunk, SnapshotOffer, StateReport};
 use crate::{
     env::Lane,
     raft,
@@ -40,8 +40,8 @@ pub enum PeerBody {
     SnapshotChunk(SnapshotChunk),
     /// The reply to an offer or a chunk.
     SnapshotAck(SnapshotAck),
-    /// The hash of the sender's state machine, for the consistency check.
-    StateHash(StateHash),
+    /// The hash of the sender's state machine, for the consistency check. Release 0.3 sends no report with it.
+    StateHash(StateHash, Option<StateReport>),
     /// A report to all members: true while the reserve of the sender's disk is in use.
     SpaceReport(bool),
 }
@@ -62,7 +62,7 @@ impl PeerBody {
             PeerBody::Raft(_)
             | PeerBody::SnapshotRequest
             | PeerBody::SnapshotAck(_)
-            | PeerBody::StateHash(_)
+            | PeerBody::StateHash(..)
             | PeerBody::SpaceReport(_) => Lane::Urgent,
         }
     }

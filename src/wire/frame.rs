@@ -3,19 +3,18 @@
 use bytes::Bytes;
 
 use super::{
-    ConvertError, Envelope, PeerBody, RelayedFrame, SlotClaim, StateReport,
+    ConvertError, Envelope, PeerBody, RelayedFrame, SlotClaim,
     call::CallAddress,
     convert::notice::{decode_notice, is_notice},
     decode, decode_call, decode_claim, is_call, is_claim,
-    report::decode_report,
 };
 use crate::{machine::ShardCall, raft::Notice, types::ShardId};
 
 /// The content of a frame.
 #[derive(Debug)]
 pub enum PeerFrame {
-    /// A message for the replica of a shard. A state hash may come with a report.
-    Replica(ShardId, PeerBody, Option<StateReport>),
+    /// A message for the replica of a shard.
+    Replica(ShardId, PeerBody),
     /// A notice for the replica of a shard.
     Notice(ShardId, Notice),
     /// A query about a shard, or its answer.
@@ -48,12 +47,8 @@ impl PeerFrame {
                 from,
                 to,
                 body,
-            } = decode(frame.clone())?;
-            let report = match body {
-                PeerBody::StateHash(_) => decode_report(frame)?,
-                _ => None,
-            };
-            ((cluster, from, to), PeerFrame::Replica(shard, body, report))
+            } = decode(frame)?;
+            ((cluster, from, to), PeerFrame::Replica(shard, body))
         };
         match address == expected {
             true => Ok(content),

@@ -37,5 +37,5 @@ pub use frame::PeerFrame;
 #[doc(hidden)]
 pub use relay::RelayedFrame;
 #[doc(hidden)]
-pub use report::{StateReport, Trust, encode_report};
+pub use report::{StateReport, Trust};
 pub use transfer::{SnapshotAck, SnapshotChunk, SnapshotOffer, SnapshotWord};

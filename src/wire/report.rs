@@ -1,25 +1,19 @@
-//! The report of a replica about the verification of its state. It is field 15 of an envelope with a state hash, which release 0.3
-//! skips. `peer.proto` only reserves that number, because its generated types cannot gain fields.
+//! The report of a replica about the verification of its state.
 
-use bytes::Bytes;
-use prost::Message as _;
-
-use super::{
-    Envelope,
-    convert::{ConvertError, encode_with, verified},
+use crate::{
+    proto::peer::{self, state_report},
+    types::{Index, NodeId},
 };
-use crate::types::{Index, NodeId};
 
 /// The weight of a replica in a comparison.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
-#[repr(i32)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trust {
     /// It has computed its state from the log, or the others have agreed with it.
-    Verified = 0,
+    Verified,
     /// Its state came in a snapshot, and may be as wrong as that of the sender.
-    Unverified = 1,
+    Unverified,
     /// An operator has chosen its state.
-    Kept = 2,
+    Kept,
 }
 
 /// The part of a replica in the last verification.
@@ -41,88 +35,66 @@ pub struct StateReport {
     pub epoch: u64,
 }
 
-/// The further fields of an envelope.
-#[derive(prost::Message)]
-struct EnvelopeExtension {
-    #[prost(message, optional, tag = "15")]
-    report: Option<EncodedReport>,
-}
+impl StateReport {
+    pub(super) fn encode(self) -> peer::StateReport {
+        let trust = match self.trust {
+            Trust::Verified => state_report::Trust::Verified,
+            Trust::Unverified => state_report::Trust::Unverified,
+            Trust::Kept => state_report::Trust::Kept,
+        };
+        peer::StateReport {
+            index: self.index,
+            digest: self.digest,
+            trust: trust.into(),
+            is_verifying: self.is_verifying,
+            source: self.source.map(|member| member.0),
+            supported_version: self.supported_version,
+            epoch: self.epoch,
+        }
+    }
 
-#[derive(prost::Message)]
-struct EncodedReport {
-    #[prost(uint64, tag = "1")]
-    index: u64,
-    #[prost(fixed64, optional, tag = "2")]
-    digest: Option<u64>,
-    #[prost(enumeration = "Trust", tag = "3")]
-    trust: i32,
-    #[prost(bool, tag = "4")]
-    is_verifying: bool,
-    #[prost(uint64, optional, tag = "5")]
-    source: Option<u64>,
-    #[prost(uint32, tag = "6")]
-    supported_version: u32,
-    #[prost(uint64, tag = "7")]
-    epoch: u64,
+    pub(super) fn decode(report: peer::StateReport) -> StateReport {
+        let trust = match report.trust.try_into() {
+            Ok(state_report::Trust::Verified) => Trust::Verified,
+            Ok(state_report::Trust::Kept) => Trust::Kept,
+            // A trust of a later release has no weight.
+            Ok(state_report::Trust::Unverified) | Err(_) => Trust::Unverified,
+        };
+        StateReport {
+            index: report.index,
+            digest: report.digest,
+            trust,
+            source: report.source.map(NodeId),
+            is_verifying: report.is_verifying,
+            supported_version: report.supported_version,
+            epoch: report.epoch,
+        }
+    }
 }
-
-/// Encodes an envelope and a report as one frame.
-pub fn encode_report(envelope: &Envelope, report: StateReport) -> Bytes {
-    let report = Some(EncodedReport {
-        index: report.index,
-        digest: report.digest,
-        trust: report.trust.into(),
-        is_verifying: report.is_verifying,
-        source: report.source.map(|member| member.0),
-        supported_version: report.supported_version,
-        epoch: report.epoch,
-    });
-    encode_with(envelope, &EnvelopeExtension { report })
-}
-
-/// Decodes the report in the frame of an envelope; `None` if it has none.
-pub(super) fn decode_report(frame: Bytes) -> Result<Option<StateReport>, ConvertError> {
-    let EnvelopeExtension { report } = EnvelopeExtension::decode(verified(frame)?)?;
-    Ok(report.map(|report| StateReport {
-        index: report.index,
-        digest: report.digest,
-        // A trust of a later release has no weight.
-        trust: Trust::try_from(report.trust).unwrap_or(Trust::Unverified),
-        source: report.source.map(NodeId),
-        is_verifying: report.is_verifying,
-        supported_version: report.supported_version,
-        epoch: report.epoch,
-    }))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{PeerBody, StateHash, decode, encode, types::ShardId};
+    use crate::{PeerBody, StateHash, decode, encode};
 
     #[test]
-    fn a_report_is_read_back_and_leaves_its_envelope_as_it_is() {
-        let envelope = Envelope {
-            cluster: 7,
-            shard: ShardId(2),
-            from: NodeId(1),
-            to: NodeId(3),
-            body: PeerBody::StateHash(StateHash { index: 9, hash: 4 }),
+    fn a_report_has_the_encoding_of_release_0_4() {
+        let fields = b"\x08\x07\x10\x02\x18\x01\x20\x03\x5a\x0b\x08\x09\x11\x04\0\0\0\0\0\0\0\
+\x7a\x15\x08\x08\x11\x06\0\0\0\0\0\0\0\x18\x02\x20\x01\x28\x02\x30\x05\x38\x01";
+        let frame = [&fields[..], &crate::codec::checksum(fields).to_le_bytes()].concat();
+        let report = StateReport {
+            index: 8,
+            digest: Some(6),
+            trust: Trust::Kept,
+            source: Some(NodeId(2)),
+            is_verifying: true,
+            supported_version: 5,
+            epoch: 1,
         };
-        assert_eq!(decode_report(encode(&envelope)), Ok(None));
-        for (index, digest, trust) in [(0, None, Trust::Verified), (8, Some(0), Trust::Kept)] {
-            let report = StateReport {
-                index,
-                digest,
-                trust,
-                source: digest.map(|_| NodeId(2)),
-                is_verifying: index > 0,
-                supported_version: 5,
-                epoch: index,
-            };
-            let frame = encode_report(&envelope, report);
-            assert_eq!(decode(frame.clone()).as_ref(), Ok(&envelope));
-            assert_eq!(decode_report(frame), Ok(Some(report)));
-        }
+        let envelope = decode(frame.clone().into()).unwrap();
+        assert_eq!(
+            envelope.body,
+            PeerBody::StateHash(StateHash { index: 9, hash: 4 }, Some(report))
+        );
+        assert_eq!(encode(&envelope), frame);
     }
 }

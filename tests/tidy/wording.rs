@@ -98,8 +98,8 @@ fn few_doc_comments_open_with_a_question_word() {
 #[test]
 fn few_type_names_are_defined_twice() {
     let mut files: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    // A module for the simulation has the names of the one that it replaces.
-    let is_twin = |file: &str| file.ends_with("_simulated.rs");
+    // A module for the simulation has the names of the one that it replaces, and a frozen copy those of its original.
+    let is_twin = |file: &str| file.ends_with("_simulated.rs") || file.ends_with("/released.rs");
     for (file, text) in sources(&["src", "checker", "client", "proto", "sim"]) {
         for name in text
             .lines()

@@ -107,7 +107,7 @@ impl Serve {
         if let Some(bytes) = process_budget(&settings) {
             limit_freed_memory(bytes);
         }
-        warn_of_two_ports(&settings.config);
+        warn_of_two_ports(&settings);
         if self.check {
             return check(&settings).await;
         }
@@ -148,11 +148,17 @@ async fn check(settings: &Settings) -> Result<(), ProgramError> {
 }
 
 /// Logs the replacement of the spellings of release 0.1, if the configuration has them.
-fn warn_of_two_ports(config: &Config) {
-    let listen = config.listen.client.as_deref().unwrap_or_default();
-    if listen.contains(',') {
+fn warn_of_two_ports(
+    Settings {
+        config,
+        listen_http,
+        ..
+    }: &Settings,
+) {
+    if let Some(http) = listen_http {
+        let listen = config.listen_client();
         tracing::warn!(
-            "separate addresses for gRPC and HTTP are deprecated: each of {listen} serves both; use PEER,CLIENT and \
+            "separate addresses for gRPC and HTTP are deprecated: each of {listen},{http} serves both; use PEER,CLIENT and \
              --listen-client, and give all members the same `history`: this one has \"{}\"",
             config.history
         );

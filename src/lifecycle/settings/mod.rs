@@ -40,6 +40,9 @@ pub struct Settings {
     /// The fields and sections that the released type has.
     #[serde(flatten)]
     pub config: Config,
+    /// The second address for clients, which release 0.1 had for HTTP. [`Config`] has it behind a comma in `listen.client`.
+    #[serde(skip)]
+    pub listen_http: Option<String>,
     /// Behaviour of the protocols for clients.
     pub api: ApiOptions,
     /// The Redis protocol.
@@ -76,8 +79,9 @@ impl Settings {
 }
 
 impl From<Config> for Settings {
-    fn from(config: Config) -> Settings {
+    fn from(mut config: Config) -> Settings {
         Settings {
+            listen_http: config.take_listen_http(),
             config,
             api: ApiOptions::default(),
             resp: RespOptions::default(),

@@ -28,7 +28,7 @@ impl Node {
             from = relayed.origin;
             content = self.decode(from, relayed.frame.clone())?;
         }
-        if let PeerFrame::Replica(_, PeerBody::SpaceReport(_), _) = content
+        if let PeerFrame::Replica(_, PeerBody::SpaceReport(_)) = content
             && let Some(relay) = inner.sharding.relay()
         {
             relay.heard(from);
@@ -43,7 +43,7 @@ impl Node {
                     (replica.peers).put(InboxMessage::Notice(notice), frame_bytes);
                 }
             }
-            PeerFrame::Replica(shard, mut body, report) => {
+            PeerFrame::Replica(shard, mut body) => {
                 if let PeerBody::ForwardReply(reply) = body {
                     match inner.sharding.take_reply(shard, reply) {
                         Some(reply) => body = PeerBody::ForwardReply(reply),
@@ -51,7 +51,7 @@ impl Node {
                     }
                 }
                 if let Some(replica) = self.replica(shard) {
-                    (replica.peers).put(InboxMessage::Body { from, body, report }, frame_bytes);
+                    (replica.peers).put(InboxMessage::Body(from, body), frame_bytes);
                 }
             }
         }

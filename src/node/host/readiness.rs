@@ -38,7 +38,7 @@ impl Node {
         let membership = &self.inner.system.roster.borrow().membership;
         let is_entering = membership.is_joint() && !membership.outgoing.contains(&self.id());
         match membership.learners.get(&self.id()) {
-            Some(aim) => matches!(aim, Aim::Replace(_)),
+            Some(aim) => aim.replaces().is_some(),
             None => is_entering,
         }
     }

@@ -12,7 +12,7 @@ use crate::{
         task::{Receiver, Sender, channel},
     },
     raft::Notice,
-    rpc::{PeerBody, StateReport},
+    rpc::PeerBody,
     types::NodeId,
 };
 
@@ -36,13 +36,8 @@ struct CountedBytes {
 /// The message of a peer.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum InboxMessage {
-    /// The content of an envelope.
-    Body {
-        from: NodeId,
-        body: PeerBody,
-        /// The report that goes with a state hash.
-        report: Option<StateReport>,
-    },
+    /// The sender and the content of an envelope.
+    Body(NodeId, PeerBody),
     /// A notice for Raft.
     Notice(Notice),
 }
@@ -111,14 +106,9 @@ impl InboxReceiver {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rpc::StateHash;
 
     fn message() -> InboxMessage {
-        InboxMessage::Body {
-            from: NodeId(2),
-            body: PeerBody::StateHash(StateHash { index: 1, hash: 1 }),
-            report: None,
-        }
+        InboxMessage::Body(NodeId(2), PeerBody::SnapshotRequest)
     }
 
     #[test]

@@ -275,8 +275,8 @@ impl Replica {
 
     fn receive(&mut self, message: InboxMessage) {
         let group = &mut self.group;
-        let (from, body, report) = match message {
-            InboxMessage::Body { from, body, report } => (from, body, report),
+        let (from, body) = match message {
+            InboxMessage::Body(from, body) => (from, body),
             InboxMessage::Notice(notice) => return group.notice(notice),
         };
         match body {
@@ -294,7 +294,9 @@ impl Replica {
             PeerBody::SnapshotOffer(_) | PeerBody::SnapshotChunk(_) => {}
             PeerBody::SnapshotAck(ack) => self.transfers.acknowledged(group, from, ack),
             PeerBody::SnapshotRequest => self.transfers.requested(group, from),
-            PeerBody::StateHash(state) => self.consistency.receive(group, from, state, report),
+            PeerBody::StateHash(state, report) => {
+                self.consistency.receive(group, from, state, report)
+            }
             PeerBody::SpaceReport(is_low) => self.space.receive(group, from, is_low),
         }
     }

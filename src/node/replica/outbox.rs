@@ -12,10 +12,7 @@ use crate::{
         waiter::Waiter,
     },
     raft::{Message, Notice},
-    rpc::{
-        Envelope, ForwardReply, LeaderResult, PeerBody, StateHash, StateReport, encode,
-        encode_notice, encode_report,
-    },
+    rpc::{Envelope, ForwardReply, LeaderResult, PeerBody, encode, encode_notice},
     types::{LogPosition, NodeId, ShardId},
 };
 
@@ -63,25 +60,14 @@ impl Outbox {
         self.transport.send(to, lane, self.frame(to, body));
     }
 
-    /// Sends the hash of the state, with the report about its verification.
-    pub(crate) fn send_report(&self, to: NodeId, state: StateHash, report: StateReport) {
-        let envelope = self.envelope(to, PeerBody::StateHash(state));
-        let frame = encode_report(&envelope, report);
-        self.transport.send(to, envelope.body.lane(), frame);
-    }
-
     fn frame(&self, to: NodeId, body: PeerBody) -> Bytes {
-        encode(&self.envelope(to, body))
-    }
-
-    fn envelope(&self, to: NodeId, body: PeerBody) -> Envelope {
-        Envelope {
+        encode(&Envelope {
             cluster: self.cluster,
             shard: self.shard,
             from: self.node,
             to,
             body,
-        }
+        })
     }
 
     /// Sends the result of a request to its caller.

@@ -27,7 +27,7 @@ use crate::{
         shard::{SYSTEM, owner_of_file, shard_dir},
         sharding::data_replicas::{discard, failed},
     },
-    raft::{Aim, Base, Membership},
+    raft::{Base, Membership},
     types::ShardId,
 };
 
@@ -389,7 +389,7 @@ impl Sharding {
     fn is_replacing_a_voter(&self) -> bool {
         let roster = self.system.roster.borrow();
         let mut aims = roster.membership.learners.values();
-        aims.any(|aim| matches!(aim, Aim::Replace(_)))
+        aims.any(|aim| aim.replaces().is_some())
     }
 
     /// Returns true if the cluster version is about to rise. The version of a split decides the defaults of the shards, and a new

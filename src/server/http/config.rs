@@ -22,6 +22,9 @@ fn with_listen_addresses(settings: &Settings) -> Settings {
         // A Unix socket has no `host:port` that a program could use.
         address.take_if(|address| is_unix_socket(address));
     }
+    if let (Some(client), Some(http)) = (&mut listen.client, &settings.listen_http) {
+        *client = format!("{client},{http}");
+    }
     Settings {
         config,
         ..settings.clone()

@@ -21,7 +21,7 @@ use crate::{
         replica::{applier::ApplierJob, group::RaftGroup},
     },
     raft::{Entry, Payload},
-    rpc::{StateHash, StateReport, Trust},
+    rpc::{PeerBody, StateHash, StateReport, Trust},
     types::{Index, NodeId, Term},
 };
 
@@ -285,7 +285,7 @@ impl ConsistencyCheck {
         // A new replica knows no member before its snapshot, and the leader must not promote it unverified.
         let leader = group.raft.leader().filter(|_| !group.is_leader());
         for member in BTreeSet::from_iter(group.others().chain(leader)) {
-            group.outbox.send_report(member, state, report);
+            (group.outbox).send(member, PeerBody::StateHash(state, Some(report)));
         }
         self.compare(group, group.outbox.node, state, Some(report));
     }

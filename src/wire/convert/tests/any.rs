@@ -136,7 +136,7 @@ pub(super) fn peer_body() -> impl Strategy<Value = PeerBody> {
             }
         ),
         1 => (1..=NUMBER_MAX, any::<u64>()).prop_map(|(index, hash)| {
-            PeerBody::StateHash(StateHash { index, hash })
+            PeerBody::StateHash(StateHash { index, hash }, None)
         }),
         1 => any::<bool>().prop_map(PeerBody::SpaceReport),
         1 => Just(PeerBody::SnapshotRequest),

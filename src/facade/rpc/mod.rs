@@ -1,11 +1,13 @@
 //! Messages between processes: their encoding, and the connections between nodes. [`sisyphus_wire`] and [`sisyphus_peers`] document their design.
 
+mod released;
+
+pub use self::released::{Envelope, PeerBody, decode, encode};
 pub use sisyphus_cluster::Directory;
-pub use sisyphus_proto::{Buffered, generated as proto};
+pub use sisyphus_proto::Buffered;
 pub use sisyphus_wire::{
-    ConvertError, Envelope, FRAME_BYTES_MAX, Forward, ForwardReply, LeaderRequest, LeaderResult,
-    LeaseRequest, LeaseTime, PeerBody, SnapshotAck, SnapshotChunk, SnapshotOffer, SnapshotWord,
-    StateHash, decode, encode,
+    ConvertError, FRAME_BYTES_MAX, Forward, ForwardReply, LeaderRequest, LeaderResult,
+    LeaseRequest, LeaseTime, SnapshotAck, SnapshotChunk, SnapshotOffer, SnapshotWord, StateHash,
 };
 
 // The names of release 0.1.
@@ -16,6 +18,14 @@ pub use sisyphus_wire::{
     RelayedFrame, SlotClaim, decode_call, decode_claim, encode_call, encode_claim, is_call,
     is_claim,
 };
+
+/// The generated protobuf types.
+pub mod proto {
+    pub use sisyphus_proto::{
+        generated::{authpb, etcdserverpb, mvccpb, repair, shards, v3electionpb, v3lockpb},
+        released as peer,
+    };
+}
 
 /// Conversion between etcd's messages and the types of the state machine.
 pub mod etcd {
