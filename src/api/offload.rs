@@ -7,7 +7,7 @@ use crate::{
         run_blocking,
         task::{Semaphore, timeout},
     },
-    node::RequestError,
+    gateway::GatewayError,
 };
 
 /// The number of such works that a node does at a time. Each takes one of the threads that also sync the log.
@@ -32,10 +32,10 @@ impl Offload {
     pub async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, RequestError> {
+    ) -> Result<T, GatewayError> {
         let busy = || {
             let reason = "too many large requests are in progress: send fewer at a time";
-            RequestError::Unavailable(reason.to_owned())
+            GatewayError::Unavailable(reason.into())
         };
         let turn = timeout(self.wait, self.turns.clone().acquire_owned()).await;
         let turn = turn.map_err(|_| busy())?;

@@ -8,6 +8,7 @@
 //! A permanent rejection states a finding, and advises nothing. The node that rejects may be the outdated one: after a
 //! restore, a survivor of the old cluster takes the restored majority for members that have lost their disks.
 
+use self::RejectionKind::{Dismissed, Temporary};
 use super::ClusterView;
 use crate::types::{Endpoint, NodeId};
 
@@ -37,6 +38,45 @@ pub struct PeerRejected {
     pub is_permanent: bool,
 }
 
+/// The refusal of a stream. Released functions return it as a [`PeerRejected`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PeerRejection {
+    /// The consequence for the sender.
+    pub kind: RejectionKind,
+    /// The explanation for an operator; identifies both sides.
+    pub reason: String,
+}
+
+/// The consequence of a rejection. The numbers are its codes between peers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RejectionKind {
+    /// The sender tries again.
+    Temporary = 0,
+    /// It was removed, or has lost its disk. It stops when a majority says so.
+    Dismissed = 1,
+    /// Another process runs as the same member. The sender exits.
+    SecondProcess = 2,
+    /// `force-new-cluster` has replaced its cluster. It stops for good.
+    Replaced = 3,
+}
+
+impl RejectionKind {
+    /// Returns a rejection of this kind.
+    pub fn because(self, reason: String) -> PeerRejection {
+        PeerRejection { kind: self, reason }
+    }
+}
+
+impl From<PeerRejection> for PeerRejected {
+    fn from(PeerRejection { kind, reason }: PeerRejection) -> Self {
+        let is_permanent = kind != RejectionKind::Temporary;
+        PeerRejected {
+            reason,
+            is_permanent,
+        }
+    }
+}
+
 impl ClusterView {
     /// Returns the first message of a stream to `to`.
     pub fn hello(&self, to: NodeId) -> Hello {
@@ -51,79 +91,58 @@ impl ClusterView {
     }
 
     /// Checks the first message of a stream and returns the sender's id.
-    pub(super) fn check(&self, hello: &Hello) -> Result<NodeId, PeerRejected> {
+    pub(super) fn check(&self, hello: &Hello) -> Result<NodeId, PeerRejection> {
         let from = hello.from;
         // Formatted only for a rejection: a simulated network calls this for every frame.
         let receiver = || format!("node {} of cluster {:x}", self.node.0, self.cluster);
         let sender = || format!("node {} of cluster {:x}", from.0, hello.cluster);
-        let reject = |reason, is_permanent| {
-            Err(PeerRejected {
-                reason,
-                is_permanent,
-            })
-        };
         if hello.cluster != self.cluster {
-            return reject(
-                format!(
-                    "this is {}, but {} connects: correct `cluster` or the addresses. With etcd's settings, a \
-                     new member needs --initial-cluster-state=existing and a data directory that it has not used",
-                    receiver(),
-                    sender()
-                ),
-                false,
-            );
+            return Err(Temporary.because(format!(
+                "this is {}, but {} connects: correct `cluster` or the addresses. With etcd's settings, a \
+                 new member needs --initial-cluster-state=existing and a data directory that it has not used",
+                receiver(),
+                sender()
+            )));
         }
         if hello.to != self.node {
-            return reject(
-                format!(
-                    "this is {}, but {} connects to node {}: unless that is being replaced, correct the addresses in `members`",
-                    receiver(),
-                    sender(),
-                    hello.to.0
-                ),
-                false,
-            );
+            return Err(Temporary.because(format!(
+                "this is {}, but {} connects to node {}: unless that is being replaced, correct the addresses in `members`",
+                receiver(),
+                sender(),
+                hello.to.0
+            )));
         }
         // A configured list may omit a member by mistake; a replicated one does not.
         if self.founders_digest == 0 && self.agreed.was_removed(from) {
-            return reject(format!("{} was removed from the cluster", sender()), true);
+            return Err(Dismissed.because(format!("{} was removed from the cluster", sender())));
         }
         if self.data_dirs(from).any(|id| id != hello.data_dir_id) {
-            return reject(
-                format!(
-                    "{} has lost its disk, and with it its votes and acknowledged entries; or either it or {} has \
-                     data from before a restore",
-                    sender(),
-                    self.node
-                ),
-                true,
-            );
+            return Err(Dismissed.because(format!(
+                "{} has lost its disk, and with it its votes and acknowledged entries; or either it or {} has \
+                 data from before a restore",
+                sender(),
+                self.node
+            )));
         }
         let follows_committed_list = hello.founders_digest == 0 && hello.peer.is_some();
         let is_peer =
             self.member(from).is_some() || self.is_unlisted(from) && follows_committed_list;
         if from == self.node || !is_peer {
-            return reject(
-                format!(
-                    "{} is not a peer of {}: add it with `sicli cluster add`, or correct `members`",
-                    sender(),
-                    receiver()
-                ),
-                false,
-            );
+            return Err(Temporary.because(format!(
+                "{} is not a peer of {}: add it with `sicli cluster add`, or correct `members`",
+                sender(),
+                receiver()
+            )));
         }
         let is_comparable = hello.founders_digest != 0 && self.founders_digest != 0;
         // A restarted node has not applied its log before there is a leader, and its configuration may have been edited.
         let is_introduced = self.pending.get(from).is_some_and(|member| member.started);
         if is_comparable && !is_introduced && hello.founders_digest != self.founders_digest {
-            return reject(
-                format!(
-                    "{} and {} have different initial members: make `members` the same",
-                    sender(),
-                    receiver()
-                ),
-                false,
-            );
+            return Err(Temporary.because(format!(
+                "{} and {} have different initial members: make `members` the same",
+                sender(),
+                receiver()
+            )));
         }
         Ok(from)
     }

@@ -11,9 +11,9 @@ use parking_lot::Mutex;
 
 use super::{
     ClusterOrigin, ClusterView, Hello, Member, Members, NotStartedClaim, PeerRejected,
-    StatedOrigin,
-    identity::{IdentityReports, StatedIds, is_replaced},
-    processes::{AcceptedProcesses, MemberProcess, is_second_process},
+    PeerRejection, StatedOrigin,
+    identity::{IdentityReports, StatedIds},
+    processes::{AcceptedProcesses, MemberProcess},
 };
 use crate::{
     env::{Clock, LogLimit, task::watch},
@@ -275,7 +275,7 @@ impl Directory {
 
     /// Checks the first message of a stream. Logs a rejection unless it is the same as the sender's last one.
     pub fn accept(&self, hello: Hello) -> Result<AcceptedStream, PeerRejected> {
-        self.accept_from(hello, StatedIds::default())
+        Ok(self.accept_from(hello, StatedIds::default())?)
     }
 
     /// Does the same for a sender that states further ids.
@@ -284,7 +284,7 @@ impl Directory {
         &self,
         hello: Hello,
         stated: StatedIds,
-    ) -> Result<AcceptedStream, PeerRejected> {
+    ) -> Result<AcceptedStream, PeerRejection> {
         let process = stated.process.map(|number| MemberProcess {
             member: hello.from,
             data_dir_id: hello.data_dir_id,
@@ -312,23 +312,23 @@ impl Directory {
     }
 
     /// Checks that the sender is a peer, and that this node is the one that it means.
-    fn check(&self, hello: &Hello, stated: StatedIds) -> Result<(), PeerRejected> {
+    fn check(&self, hello: &Hello, stated: StatedIds) -> Result<(), PeerRejection> {
         let view = self.shared.view.borrow();
         let checked = view.check(hello).map(drop);
         if view.has_other_log(hello, stated) {
-            return checked.and(Err(PeerRejected::of_other_log(hello)));
+            return checked.and(Err(PeerRejection::of_other_log(hello)));
         }
         let Some(expected) = view.other_dir(hello, stated) else {
             return checked;
         };
         if self.shared.former_dirs.lock().contains(&expected) {
-            return Err(PeerRejected::replaced(hello));
+            return Err(PeerRejection::replaced(hello));
         }
         let Hello { from, to, .. } = hello;
         let report =
             format!("{from} knows {to} as a member that has started on another data directory");
         (self.shared.reports).send_modify(|reports| reports.predecessor = Some(report));
-        checked.and(Err(PeerRejected::stranger(hello)))
+        checked.and(Err(PeerRejection::stranger(hello)))
     }
 
     /// Logs the reason for which a stream of `from` was rejected, unless it is the same as the last one.
@@ -343,48 +343,6 @@ impl Directory {
         if let Some(suppressed) = self.shared.warnings.permit() {
             tracing::warn!("rejected a stream: {reason}{suppressed}");
         }
-    }
-
-    /// Records that `by` permanently rejects this node. It counts only if it is a member.
-    pub fn rejected_by(&self, by: NodeId, reason: &str) {
-        if self.shared.view.borrow().member(by).is_none() {
-            return;
-        }
-        // One member suffices for these: it has heard from both processes, or has left the cluster itself.
-        let reports = &self.shared.reports;
-        if is_second_process(reason) {
-            let report = format!("{by} reports that {reason}");
-            return reports.send_modify(|reports| reports.original = Some(report));
-        }
-        if is_replaced(reason) {
-            return reports.send_modify(|reports| reports.successor = Some(reason.to_owned()));
-        }
-        if self.shared.view.borrow().rejections.contains_key(&by) {
-            return;
-        }
-        if let Some(suppressed) = self.shared.warnings.permit() {
-            tracing::warn!(
-                "{by} rejects this node, which continues until a majority of the members does: \
-                 {reason}. Keep the data of this node, because {by} may be the outdated one{suppressed}"
-            );
-        }
-        self.shared.view.send_modify(|view| {
-            view.rejections.insert(by, reason.to_owned());
-        });
-    }
-
-    /// Records that the member `by` has accepted this node.
-    pub fn accepted_by(&self, by: NodeId) {
-        if self.shared.view.borrow().rejections.contains_key(&by) {
-            self.shared.view.send_modify(|view| {
-                view.rejections.remove(&by);
-            });
-        }
-    }
-
-    /// Returns true if a member permanently rejects this node.
-    pub fn is_rejected(&self) -> bool {
-        !self.shared.view.borrow().rejections.is_empty()
     }
 
     /// Waits until there is a report of one kind, and returns it.
@@ -405,7 +363,7 @@ impl AcceptedStream {
 
     /// Records a message of the sender, before it is delivered. Errors: another process has taken its place.
     #[doc(hidden)]
-    pub fn hear(&self) -> Result<(), PeerRejected> {
+    pub fn hear(&self) -> Result<(), PeerRejection> {
         let shared = &self.directory.shared;
         let hear = |process| shared.processes.lock().hear(process, shared.clock.now_us());
         self.process.map_or(Ok(()), hear)
@@ -413,6 +371,12 @@ impl AcceptedStream {
 
     /// Checks the sender once more, after the view has changed.
     pub fn check(&self) -> Result<(), PeerRejected> {
+        Ok(self.recheck()?)
+    }
+
+    /// Does the same, and tells the kind of a rejection.
+    #[doc(hidden)]
+    pub fn recheck(&self) -> Result<(), PeerRejection> {
         let view = &self.directory.shared.view;
         view.borrow().check(&self.hello)?;
         // Other streams may have displaced the announcement, and ended.

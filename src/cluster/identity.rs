@@ -18,12 +18,8 @@
 //! A UUID of the cluster in its first log entry would tell the same. It would need a new cluster version, and would not protect
 //! a cluster until its last member is upgraded.
 
-use super::{ClusterView, Hello, PeerRejected};
+use super::{ClusterView, Hello, PeerRejection, RejectionKind};
 use crate::types::NodeId;
-
-/// The beginning of the reason for rejecting a member of a replaced cluster. Only the reason of a rejection is authenticated, so
-/// it has to tell the kind.
-const REPLACED: &str = "the cluster was replaced";
 
 /// What a sender states beside its [`Hello`]. Release 0.3 states none of it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -45,11 +41,6 @@ pub struct IdentityReports {
     pub successor: Option<String>,
     /// A caller knows this member with another data directory.
     pub predecessor: Option<String>,
-}
-
-/// Returns true if a rejection is that of a member of a replaced cluster.
-pub(super) fn is_replaced(reason: &str) -> bool {
-    reason.starts_with(REPLACED)
 }
 
 impl ClusterView {
@@ -86,34 +77,26 @@ impl ClusterView {
     }
 }
 
-impl PeerRejected {
+impl PeerRejection {
     /// Returns the rejection of a member of the cluster that the receiver has replaced.
-    pub(super) fn replaced(hello: &Hello) -> PeerRejected {
-        PeerRejected {
-            reason: format!("{REPLACED} by `force-new-cluster` on {}", hello.to),
-            is_permanent: true,
-        }
+    pub(super) fn replaced(Hello { to, .. }: &Hello) -> PeerRejection {
+        RejectionKind::Replaced.because(format!(
+            "the cluster was replaced by `force-new-cluster` on {to}"
+        ))
     }
 
     /// Returns the rejection of a sender that has started in another cluster than the receiver.
-    pub(super) fn of_other_log(Hello { from, to, .. }: &Hello) -> PeerRejected {
-        PeerRejected {
-            reason: format!(
-                "{from} and {to} have started in two clusters of the same name: correct the addresses of the members"
-            ),
-            is_permanent: false,
-        }
+    pub(super) fn of_other_log(Hello { from, to, .. }: &Hello) -> PeerRejection {
+        RejectionKind::Temporary.because(format!(
+            "{from} and {to} have started in two clusters of the same name: correct the addresses of the members"
+        ))
     }
 
     /// Returns the rejection of a sender that knows the receiver with another data directory.
-    pub(super) fn stranger(hello: &Hello) -> PeerRejected {
-        let Hello { from, to, .. } = hello;
-        PeerRejected {
-            reason: format!(
-                "{from} knows {to} with another data directory: it belongs to another cluster, or one of them has lost its \
-                 disk or has data from before a restore. Keep the data of the members that serve requests together"
-            ),
-            is_permanent: false,
-        }
+    pub(super) fn stranger(Hello { from, to, .. }: &Hello) -> PeerRejection {
+        RejectionKind::Temporary.because(format!(
+            "{from} knows {to} with another data directory: it belongs to another cluster, or one of them has lost its \
+             disk or has data from before a restore. Keep the data of the members that serve requests together"
+        ))
     }
 }

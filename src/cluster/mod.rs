@@ -58,11 +58,14 @@ mod admin;
 mod admission;
 mod announcements;
 mod directory;
+#[doc(hidden)]
+pub mod former_texts;
 mod identity;
 mod members;
 mod origin;
 mod plan;
 mod processes;
+mod reason;
 mod rivals;
 mod roster;
 mod view;
@@ -75,6 +78,8 @@ use sisyphus_raft as raft;
 
 pub use admin::{AdminCommand, AdminError, AdminErrorKind};
 pub use admission::{Hello, PeerRejected};
+#[doc(hidden)]
+pub use admission::{PeerRejection, RejectionKind};
 pub use announcements::Announcements;
 pub use directory::{AcceptedStream, Directory};
 #[doc(hidden)]
@@ -85,6 +90,8 @@ pub use origin::{ClusterOrigin, StatedOrigin};
 pub use plan::{LeaderView, MembershipPlan, plan};
 #[doc(hidden)]
 pub use processes::SIGN_OF_LIFE_INTERVAL;
+#[doc(hidden)]
+pub use reason::Reason;
 #[doc(hidden)]
 pub use rivals::NotStartedClaim;
 pub use roster::Roster;

@@ -14,7 +14,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use super::PeerRejected;
+use super::{PeerRejection, RejectionKind};
 use crate::types::NodeId;
 
 /// The longest time for which a process sends nothing to a peer.
@@ -22,10 +22,6 @@ pub const SIGN_OF_LIFE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The time after which a silent process counts as ended.
 const SILENCE_MAX: Duration = SIGN_OF_LIFE_INTERVAL.saturating_mul(3);
-
-/// The beginning of the reason for rejecting a second process. Only the reason of a rejection is authenticated, so it has
-/// to tell the kind.
-const SECOND_PROCESS: &str = "another process runs";
 
 /// One process of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,28 +49,26 @@ struct AcceptedProcess {
     second: Option<(u64, u64)>,
 }
 
-/// Returns true if a rejection is that of a second process.
-pub(super) fn is_second_process(reason: &str) -> bool {
-    reason.starts_with(SECOND_PROCESS)
-}
-
 impl MemberProcess {
     fn key(self) -> (NodeId, u64) {
         (self.member, self.data_dir_id)
     }
 
-    fn rejection(self, is_permanent: bool) -> PeerRejected {
+    fn rejection(self, is_permanent: bool) -> PeerRejection {
+        let kind = match is_permanent {
+            true => RejectionKind::SecondProcess,
+            false => RejectionKind::Temporary,
+        };
         let member = self.member;
-        PeerRejected {
-            reason: format!("{SECOND_PROCESS} as {member}, on a copy of the same data directory"),
-            is_permanent,
-        }
+        kind.because(format!(
+            "another process runs as {member}, on a copy of the same data directory"
+        ))
     }
 }
 
 impl AcceptedProcesses {
     /// Records a new stream. Errors: another process of its member answers.
-    pub fn open(&mut self, process: MemberProcess, now_us: u64) -> Result<(), PeerRejected> {
+    pub fn open(&mut self, process: MemberProcess, now_us: u64) -> Result<(), PeerRejection> {
         let silence_us = SILENCE_MAX.as_micros() as u64;
         match self.0.get_mut(&process.key()) {
             Some(first) if first.number == process.number => {
@@ -102,7 +96,7 @@ impl AcceptedProcesses {
     }
 
     /// Records a sign of life on an open stream. Errors: another process has taken its place.
-    pub fn hear(&mut self, process: MemberProcess, now_us: u64) -> Result<(), PeerRejected> {
+    pub fn hear(&mut self, process: MemberProcess, now_us: u64) -> Result<(), PeerRejection> {
         let accepted = self.get(process).ok_or_else(|| process.rejection(false))?;
         accepted.heard_us = now_us;
         Ok(())
@@ -140,8 +134,7 @@ mod tests {
     /// Returns `None` if the stream is accepted, and otherwise whether the rejection is permanent.
     fn open(all: &mut AcceptedProcesses, number: u64, seconds: u64) -> Option<bool> {
         let rejected = all.open(process(number), seconds * SECOND_US).err()?;
-        assert!(is_second_process(&rejected.reason));
-        Some(rejected.is_permanent)
+        Some(rejected.kind == RejectionKind::SecondProcess)
     }
 
     #[test]

@@ -7,4 +7,7 @@ pub use sisyphus_cluster::{
 };
 
 #[doc(hidden)]
-pub use sisyphus_cluster::{CERTIFICATE_REQUIRED, ClusterOrigin, NotStartedClaim, StatedOrigin};
+pub use sisyphus_cluster::{
+    CERTIFICATE_REQUIRED, ClusterOrigin, NotStartedClaim, PeerRejection, Reason, RejectionKind,
+    StatedOrigin,
+};

@@ -9,4 +9,4 @@ pub use sisyphus_gateway::{
 pub use sisyphus_gateway::{ReadReply as Read, WriteReply as Written};
 
 #[doc(hidden)]
-pub use sisyphus_gateway::PlacementCommand;
+pub use sisyphus_gateway::{GatewayError, PlacementCommand};

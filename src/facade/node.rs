@@ -17,6 +17,6 @@ pub use sisyphus_node::{
 
 #[doc(hidden)]
 pub use sisyphus_node::{
-    Contender, SCRATCH_FILE, SurvivorsError, is_force_unfinished, is_own_name, read_survivor,
-    read_survivors, write_identity,
+    Contender, FailureCause, FailureReason, SCRATCH_FILE, SurvivorsError, is_force_unfinished,
+    is_own_name, read_survivor, read_survivors, write_identity,
 };

@@ -64,6 +64,7 @@ impl Gateway {
                 let reason = "no response within the deadline";
                 Err(RequestError::Unknown(reason.into()))
             })
+            .map(AdminResult::from)
     }
 
     /// Returns the members as soon as this node has applied the entry at `at`.

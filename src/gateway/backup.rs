@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{Gateway, SHARD};
 use crate::{
+    GatewayError,
     env::task::timeout,
     machine::{Caller, KeyRange, Snapshot},
     node::{AppliedEntries, RequestError},
@@ -25,6 +26,7 @@ impl Gateway {
     /// Returns the state of this node, with every write that was acknowledged before. Errors: no quorum confirms that.
     pub async fn snapshot(&self) -> Result<Snapshot, RequestError> {
         self.confirmed_snapshot().await.map_err(|error| {
+            let error = error.released();
             let RequestError::Unavailable(reason) = error else {
                 return error;
             };
@@ -35,10 +37,10 @@ impl Gateway {
         })
     }
 
-    async fn confirmed_snapshot(&self) -> Result<Snapshot, RequestError> {
+    async fn confirmed_snapshot(&self) -> Result<Snapshot, GatewayError> {
         let context = self.context(self.request_timeout());
         if !self.await_leader(&context).await {
-            return Err(RequestError::Unavailable("there is no leader".to_owned()));
+            return Err(GatewayError::Unavailable("there is no leader".into()));
         }
         self.linearizable_reader(&context).await?;
         let (reader, all) = (self.host.stale(SHARD)?, KeyRange::all());
@@ -48,7 +50,7 @@ impl Gateway {
             match (self.await_shards(&reader, &all, &context, Box::pin(whole))).await? {
                 Some(snapshot) => return Ok(snapshot),
                 None if self.pause(&context).await => {}
-                None => return Err(busy()),
+                None => return Err(busy().into()),
             }
         }
     }
@@ -73,7 +75,8 @@ impl Gateway {
             let added = Box::pin(reader.add_changes(&mut applied.entries, bytes_max));
             match self
                 .await_shards(&reader, &KeyRange::all(), &context, added)
-                .await?
+                .await
+                .map_err(GatewayError::released)?
             {
                 Ok(true) => {}
                 Ok(false) => return Ok(None),

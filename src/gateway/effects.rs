@@ -13,6 +13,7 @@ use super::{
     validate,
 };
 use crate::{
+    GatewayError,
     env::{rare, task::timeout},
     machine::{
         Caller, Expiry, KeyRange, KeyValue, KeysAtRevision, QueryError, Reader, Refusal, Request,
@@ -60,7 +61,7 @@ impl Gateway {
         keys: &[(Bytes, bool)],
         consistency: Consistency,
         context: &RequestContext,
-    ) -> Result<KeysAtRevision, RequestError> {
+    ) -> Result<KeysAtRevision, GatewayError> {
         (self.read_keys_within(keys, consistency, context, &mut |_| true)).await
     }
 
@@ -71,7 +72,7 @@ impl Gateway {
         consistency: Consistency,
         context: &RequestContext,
         admit: &mut (dyn FnMut(usize) -> bool + Send),
-    ) -> Result<KeysAtRevision, RequestError> {
+    ) -> Result<KeysAtRevision, GatewayError> {
         for (key, _) in keys {
             self.traffic.count(key, KeyAccess::Read);
         }
@@ -95,7 +96,7 @@ impl Gateway {
             // The time of a new leader can be behind this node's estimate.
             if found.revision == before && !Box::pin(self.pause(context)).await {
                 let reason = "an expired key has not been deleted yet";
-                return Err(RequestError::Unavailable(reason.to_owned()));
+                return Err(GatewayError::Unavailable(reason.into()));
             }
         }
         Ok(found)
@@ -107,7 +108,7 @@ impl Gateway {
         &self,
         context: &RequestContext,
         is_counted: impl Fn(&[u8]) -> bool,
-    ) -> Result<(Revision, u64), RequestError> {
+    ) -> Result<(Revision, u64), GatewayError> {
         let reader = self.linearizable_reader(context).await?;
         if reader.has_deadlines() {
             self.await_log_time(context).await?;
@@ -122,7 +123,7 @@ impl Gateway {
         &self,
         context: &RequestContext,
         visit: impl Fn(&mut T, &[u8], Option<u64>),
-    ) -> Result<(Revision, T), RequestError> {
+    ) -> Result<(Revision, T), GatewayError> {
         let reader = self.reader_for(Consistency::Stale(0), context).await?;
         let now_ms = self.log_time_ms();
         let visit = |summary: &mut T, key: &[u8], deadline_ms: u64| {
@@ -137,11 +138,11 @@ impl Gateway {
         before_ms: u64,
         context: &RequestContext,
         visit: impl Fn(&mut T, &[u8], u64),
-    ) -> Result<(Revision, T), RequestError> {
+    ) -> Result<(Revision, T), GatewayError> {
         let scan = Box::pin(reader.visit_deadlines(before_ms, visit));
         match (self.await_shards(reader, &KeyRange::all(), context, scan)).await? {
             Ok(found) => Ok(found),
-            Err(error) => Err(self.read_error(error, &context.caller).await),
+            Err(error) => Err(self.read_error(error, &context.caller).await.into()),
         }
     }
 
@@ -150,7 +151,7 @@ impl Gateway {
         &self,
         mut kvs: impl Iterator<Item = &'a KeyValue>,
         context: &RequestContext,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), GatewayError> {
         if kvs.any(|kv| Expiry::of(kv.lease).is_some()) {
             self.await_log_time(context).await?;
         }
@@ -174,7 +175,7 @@ impl Gateway {
         consistency: Consistency,
         context: &RequestContext,
         admit: &mut (dyn FnMut(usize) -> bool + Send),
-    ) -> Result<KeysAtRevision, RequestError> {
+    ) -> Result<KeysAtRevision, GatewayError> {
         let reader = self.reader_for(consistency, context).await?;
         let mut read_bytes = 0;
         let mut admit = |bytes| {
@@ -209,14 +210,14 @@ impl Gateway {
         &self,
         overdue: Vec<Txn>,
         context: &RequestContext,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), GatewayError> {
         let context = context
             .clone()
             .for_caller(Caller::Cluster)
             .identified_by(None);
         let commit = |txn| self.execute(Request::Txn(txn), &context);
         match try_join_all(overdue.into_iter().map(commit)).await {
-            Err(RequestError::Unknown(reason)) => Err(RequestError::Unavailable(reason)),
+            Err(GatewayError::Unknown(reason)) => Err(GatewayError::Unavailable(reason)),
             result => result.map(drop),
         }
     }
@@ -239,7 +240,7 @@ impl Gateway {
         &self,
         request: Request,
         context: &RequestContext,
-    ) -> Result<bool, RequestError> {
+    ) -> Result<bool, GatewayError> {
         if let Request::Txn(txn) | Request::Sequence(txn) = &request {
             validate::txn(txn, &self.limits)?;
             self.traffic.count_txn(txn);
@@ -249,25 +250,25 @@ impl Gateway {
         }
         match self.execute(request, context).await {
             Ok(written) => Ok(written.reply.succeeded),
-            Err(RequestError::Refused(
+            Err(GatewayError::Refused(
                 refusal @ (Refusal::SessionExpired(_)
                 | Refusal::StaleRequest(_)
                 | Refusal::ReplyNotKept { .. }),
-            )) => Err(RequestError::Unknown(refusal.to_string())),
+            )) => Err(GatewayError::Unknown(refusal.to_string().into())),
             Err(error) => Err(error),
         }
     }
 
-    async fn enable_deadlines(&self, context: &RequestContext) -> Result<(), RequestError> {
+    async fn enable_deadlines(&self, context: &RequestContext) -> Result<(), GatewayError> {
         let context = context
             .clone()
             .for_caller(Caller::Cluster)
             .identified_by(None);
         match self.execute(Request::EnableDeadlines, &context).await {
             Ok(_) => Ok(()),
-            Err(RequestError::Unknown(reason)) => Err(RequestError::Unavailable(reason)),
-            Err(RequestError::Refused(Refusal::LeaseExists(id))) => Err(RequestError::Invalid(
-                format!("lease {id:x} has an id that expiring keys need: revoke it first"),
+            Err(GatewayError::Unknown(reason)) => Err(GatewayError::Unavailable(reason)),
+            Err(GatewayError::Refused(Refusal::LeaseExists(id))) => Err(GatewayError::Invalid(
+                format!("lease {id:x} has an id that expiring keys need: revoke it first").into(),
             )),
             Err(error) => Err(error),
         }
@@ -279,7 +280,7 @@ impl Gateway {
         key: &Bytes,
         since: Revision,
         context: &RequestContext,
-    ) -> Result<bool, RequestError> {
+    ) -> Result<bool, GatewayError> {
         let reader = self.linearizable_reader(context).await?;
         let (keys, last) = (KeyRange::single(key.clone()), reader.revision());
         let search = async {
@@ -297,9 +298,9 @@ impl Gateway {
         match timeout(self.remaining(context), search).await {
             Ok(Ok(has_changed)) => Ok(has_changed),
             Ok(Err(QueryError::Refused(Refusal::BadRevision { .. }))) => Ok(true),
-            Ok(Err(error)) => Err(self.read_error(error, &context.caller).await),
-            Err(_) => Err(RequestError::Unavailable(
-                "the changes of a watched key were not found in time".to_owned(),
+            Ok(Err(error)) => Err(self.read_error(error, &context.caller).await.into()),
+            Err(_) => Err(GatewayError::Unavailable(
+                "the changes of a watched key were not found in time".into(),
             )),
         }
     }

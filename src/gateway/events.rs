@@ -2,6 +2,7 @@
 
 use super::{Gateway, SHARD};
 use crate::{
+    GatewayError,
     machine::{Caller, KeyRange, Reader, ScanTurn},
     node::RequestError,
     types::{Revision, Term},
@@ -16,15 +17,16 @@ impl Gateway {
 
     /// Returns the checksum of all keys of this node at a revision (0: the latest), that revision, and the oldest
     /// readable one.
-    pub async fn key_hash(
+    #[doc(hidden)]
+    pub async fn hash_keys(
         &self,
         revision: Revision,
-    ) -> Result<(u32, Revision, Revision), RequestError> {
+    ) -> Result<(u32, Revision, Revision), GatewayError> {
         let reader = self.event_reader(&Caller::Cluster)?.stale_from(0);
         let (all, context) = (KeyRange::all(), self.context(self.request_timeout()));
         match (self.await_shards(&reader, &all, &context, Box::pin(reader.hash(revision)))).await? {
             Ok((hash, revision)) => Ok((hash, revision, reader.compacted())),
-            Err(error) => Err(self.read_error(error, &Caller::Cluster).await),
+            Err(error) => Err(self.read_error(error, &Caller::Cluster).await.into()),
         }
     }
 

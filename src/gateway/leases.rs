@@ -4,9 +4,10 @@ use std::pin::pin;
 
 use super::{Gateway, RequestContext, SHARD, WriteReply};
 use crate::{
+    GatewayError,
     env::task::timeout,
     machine::{Access, AuthError, Expiry, KeyRange, QueryError, REPLY_BYTES_MAX, Refusal, Request},
-    node::{LeaseResult, RequestError},
+    node::LeaseResult,
     rpc::{LeaseRequest, LeaseTime},
 };
 
@@ -23,12 +24,13 @@ const ID_COUNT_BITS: u32 = 8;
 impl Gateway {
     /// Creates a lease of at least the shortest duration that a change of leader does not exceed. `id` 0 lets the node
     /// choose one. Returns the id, the duration in seconds and the reply.
-    pub async fn grant_lease(
+    #[doc(hidden)]
+    pub async fn lease_grant(
         &self,
         id: i64,
         ttl_s: u64,
         context: &RequestContext,
-    ) -> Result<(i64, u64, WriteReply), RequestError> {
+    ) -> Result<(i64, u64, WriteReply), GatewayError> {
         self.check_room_for_lease()?;
         let ttl_s = ttl_s.max(self.lease_ttl_min());
         loop {
@@ -38,28 +40,30 @@ impl Gateway {
             };
             let request = Request::LeaseGrant { id: chosen, ttl_s };
             match self.execute_when_supported(request, context).await {
-                Err(RequestError::Refused(Refusal::LeaseExists(_))) if id == 0 => {}
+                Err(GatewayError::Refused(Refusal::LeaseExists(_))) if id == 0 => {}
                 granted => return Ok((chosen, ttl_s, granted?)),
             }
         }
     }
 
     /// Ends a lease and deletes its keys.
-    pub async fn revoke_lease(
+    #[doc(hidden)]
+    pub async fn lease_revoke(
         &self,
         id: i64,
         context: &RequestContext,
-    ) -> Result<WriteReply, RequestError> {
+    ) -> Result<WriteReply, GatewayError> {
         self.execute_when_supported(Request::LeaseRevoke(id), context)
             .await
     }
 
     /// Renews a lease for its whole duration. Returns `None` if it does not exist or has ended.
-    pub async fn keep_alive(
+    #[doc(hidden)]
+    pub async fn lease_keep_alive(
         &self,
         id: i64,
         context: &RequestContext,
-    ) -> Result<Option<LeaseTime>, RequestError> {
+    ) -> Result<Option<LeaseTime>, GatewayError> {
         let settings = self.recent_settings(context).await?;
         if !settings.auth.is_unrestricted(&context.caller) {
             self.check_lease_holder(id, context).await?;
@@ -75,11 +79,12 @@ impl Gateway {
 
     /// Returns the times of a lease, or `None` if it does not exist or has ended. The deadline of a key counts as a lease, so that
     /// a copy of the key gets one.
-    pub async fn lease_time(
+    #[doc(hidden)]
+    pub async fn lease_time_to_live(
         &self,
         id: i64,
         context: &RequestContext,
-    ) -> Result<Option<LeaseTime>, RequestError> {
+    ) -> Result<Option<LeaseTime>, GatewayError> {
         if let Some(expiry @ Expiry::At(_)) = Expiry::of(id)
             && self.linearizable_reader(context).await?.has_deadlines()
         {
@@ -100,7 +105,8 @@ impl Gateway {
     }
 
     /// Returns the ids of all leases, ascending. Users see those of keys that they may read.
-    pub async fn leases(&self, context: &RequestContext) -> Result<Vec<i64>, RequestError> {
+    #[doc(hidden)]
+    pub async fn lease_ids(&self, context: &RequestContext) -> Result<Vec<i64>, GatewayError> {
         let (count, _) = self.host.stale(SHARD)?.lease_count();
         self.reserve_response(count * LISTED_BYTES, context).await?;
         let LeaseResult::All(mut ids) = self.ask_for_leases(LeaseRequest::List, context).await?
@@ -116,7 +122,7 @@ impl Gateway {
                 match (self.await_shards(&reader, &KeyRange::all(), context, read)).await? {
                     Ok(()) => visible.push(id),
                     Err(QueryError::Refused(Refusal::Auth(AuthError::PermissionDenied))) => {}
-                    Err(error) => return Err(self.read_error(error, &context.caller).await),
+                    Err(error) => return Err(self.read_error(error, &context.caller).await.into()),
                 }
             }
             ids = visible;
@@ -125,12 +131,13 @@ impl Gateway {
     }
 
     /// Returns the keys of a lease, ascending. Errors: the caller does not have this access to all of them, or they are too large.
-    pub async fn lease_keys(
+    #[doc(hidden)]
+    pub async fn attached_keys(
         &self,
         id: i64,
         access: Access,
         context: &RequestContext,
-    ) -> Result<Vec<bytes::Bytes>, RequestError> {
+    ) -> Result<Vec<bytes::Bytes>, GatewayError> {
         let reader = &self.linearizable_reader(context).await?;
         let bytes_max = self.limits.message_bytes_max.max(REPLY_BYTES_MAX);
         let bytes_of = |keys: &Vec<bytes::Bytes>| {
@@ -141,7 +148,7 @@ impl Gateway {
             let result = (self.await_shards(reader, &KeyRange::all(), context, read)).await?;
             let keys = self.read_result(result, context).await?;
             if bytes_of(&keys) >= bytes_max {
-                return Err(RequestError::TooLarge(format!(
+                return Err(GatewayError::TooLarge(format!(
                     "the keys of the lease take more than {} MiB: ask without them, or raise `limits.message_bytes_max`",
                     bytes_max >> 20
                 )));
@@ -156,7 +163,7 @@ impl Gateway {
         &self,
         id: i64,
         context: &RequestContext,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), GatewayError> {
         let reader = self.linearizable_reader(context).await?;
         let read = pin!(reader.check_lease(id, Access::Write));
         let result = (self.await_shards(&reader, &KeyRange::all(), context, read)).await?;
@@ -167,16 +174,16 @@ impl Gateway {
         &self,
         request: LeaseRequest,
         context: &RequestContext,
-    ) -> Result<LeaseResult, RequestError> {
+    ) -> Result<LeaseResult, GatewayError> {
         loop {
             let asked = self.host.lease(SHARD, request, self.expiry_us(context));
             let reason = match timeout(self.remaining(context), asked).await {
                 Ok(Ok(LeaseResult::Retry(reason))) => reason,
-                Ok(result) => return result,
+                Ok(result) => return Ok(result?),
                 Err(_) => "no leader responded in time".to_owned(),
             };
             if !self.pause(context).await {
-                return Err(RequestError::Unavailable(reason));
+                return Err(GatewayError::Unavailable(reason.into()));
             }
         }
     }
@@ -187,11 +194,11 @@ impl Gateway {
         &self,
         request: Request,
         context: &RequestContext,
-    ) -> Result<WriteReply, RequestError> {
+    ) -> Result<WriteReply, GatewayError> {
         let mut attempts = self.limits.request_timeout_ms / self.limits.tick_ms;
         loop {
             match self.execute(request.clone(), context).await {
-                Err(RequestError::Refused(Refusal::VersionTooLow { .. }))
+                Err(GatewayError::Refused(Refusal::VersionTooLow { .. }))
                     if context.identity.is_none() && attempts > 0 && self.pause(context).await =>
                 {
                     attempts -= 1;
@@ -219,6 +226,6 @@ impl Gateway {
     }
 }
 
-fn mismatched() -> RequestError {
-    RequestError::Unavailable("the leader's reply is about something else".to_owned())
+fn mismatched() -> GatewayError {
+    GatewayError::Unavailable("the leader's reply is about something else".into())
 }

@@ -10,9 +10,9 @@ use parking_lot::Mutex;
 
 use super::{Gateway, RequestContext};
 use crate::{
+    GatewayError,
     env::task::{Semaphore, timeout},
     machine::{Caller, Request},
-    node::RequestError,
     types::Term,
 };
 
@@ -63,12 +63,12 @@ impl Gateway {
     /// Waits until this node's estimate of the log time is that of the leader. It returns at once, except after a start, an election
     /// or a lag. Errors: no entry can be committed, which has no effect for the caller.
     #[doc(hidden)]
-    pub async fn await_log_time(&self, context: &RequestContext) -> Result<(), RequestError> {
+    pub async fn await_log_time(&self, context: &RequestContext) -> Result<(), GatewayError> {
         if self.is_log_time_confirmed() {
             return Ok(());
         }
         let turn = timeout(self.remaining(context), self.log_time.turn.acquire()).await;
-        let late = |_| RequestError::Unavailable("no leader responded in time".to_owned());
+        let late = |_| GatewayError::Unavailable("no leader responded in time".into());
         let _turn = turn.map_err(late)?;
         if !self.is_log_time_confirmed() {
             Box::pin(self.confirm_log_time(context)).await?;
@@ -81,18 +81,18 @@ impl Gateway {
         confirmed.is_some_and(|confirmed| confirmed.covers(self.read_clocks()))
     }
 
-    async fn confirm_log_time(&self, context: &RequestContext) -> Result<(), RequestError> {
+    async fn confirm_log_time(&self, context: &RequestContext) -> Result<(), GatewayError> {
         let context = (context.clone().for_caller(Caller::Cluster)).identified_by(None);
         // The stamp would age behind entries that this node has yet to apply.
         self.linearizable_reader(&context).await?;
         let term = self.term();
         let stamp = Request::LeaseCheckpoint(Vec::new());
         while let Err(error) = self.execute(stamp.clone(), &context).await {
-            let RequestError::Unknown(reason) = error else {
+            let GatewayError::Unknown(reason) = error else {
                 return Err(error);
             };
             if !self.pause(&context).await {
-                return Err(RequestError::Unavailable(reason));
+                return Err(GatewayError::Unavailable(reason));
             }
         }
         self.linearizable_reader(&context).await?;

@@ -39,7 +39,9 @@ mod backup;
 mod ceilings;
 mod context;
 mod effects;
+mod error;
 mod events;
+mod former;
 #[doc(hidden)]
 pub mod health;
 mod large_writes;
@@ -100,10 +102,10 @@ use self::{
 pub use self::{
     backup::with_snapshot_remedy,
     ceilings::Ceiling,
+    error::GatewayError,
     placement::PlacementCommand,
     prefixes::{PrefixSize, PrefixSizes, PrefixTraffic},
     recovery::ShardRecovery,
-    validate::exceeds_value_limit,
 };
 pub use self::{
     context::RequestContext,

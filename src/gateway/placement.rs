@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{Gateway, RequestContext, SHARD};
 use crate::{
+    GatewayError,
     machine::{
         PlacementChange, REPLICA_COUNTS, SYSTEM_VOTER_COUNTS, ShardCommand, ShardLeader,
         ShardPlacement, SlotMap, since,
@@ -100,7 +101,7 @@ impl Gateway {
         &self,
         command: Option<PlacementCommand>,
         context: &RequestContext,
-    ) -> Result<ShardPlacement, RequestError> {
+    ) -> Result<ShardPlacement, GatewayError> {
         if let Some(command) = command {
             self.place(command, context).await?;
         }
@@ -111,11 +112,11 @@ impl Gateway {
     pub(super) async fn latest_placement(
         &self,
         context: &RequestContext,
-    ) -> Result<ShardPlacement, RequestError> {
+    ) -> Result<ShardPlacement, GatewayError> {
         self.linearizable_reader(context).await?;
         self.check_root(context)?;
         let whole = "the cluster has one shard, which every member stores: see `sicli shard split`";
-        (self.placement()).ok_or_else(|| RequestError::Invalid(whole.to_owned()))
+        (self.placement()).ok_or_else(|| GatewayError::Invalid(whole.to_owned().into()))
     }
 
     /// Executes a command, and returns before the replicas have moved.
@@ -123,7 +124,7 @@ impl Gateway {
         &self,
         command: PlacementCommand,
         context: &RequestContext,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), GatewayError> {
         loop {
             let placement = self.latest_placement(context).await?;
             let planned = command.plan(&placement, &self.space_alarms());

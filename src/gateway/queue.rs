@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::{Consistency, Gateway, RequestContext, admission::AdmittedRequest};
 use crate::{
+    GatewayError,
     env::{
         rare,
         task::{timeout, yield_now},
@@ -34,25 +35,14 @@ pub struct QueuePlace {
 }
 
 impl Gateway {
-    /// Takes a place in a queue, with a value, or returns the place that the lease has already.
-    pub async fn enqueue(
-        &self,
-        name: &Bytes,
-        lease: i64,
-        value: Bytes,
-        context: &RequestContext,
-    ) -> Result<QueuePlace, RequestError> {
-        Ok(self.take_place(name, lease, value, context).await?.0)
-    }
-
-    /// Does the same. Also returns true if the place is a new one.
+    /// Takes a place in a queue, with a value, or returns the place that the lease has already. Also returns true if it is new.
     pub(super) async fn take_place(
         &self,
         name: &Bytes,
         lease: i64,
         value: Bytes,
         context: &RequestContext,
-    ) -> Result<(QueuePlace, bool), RequestError> {
+    ) -> Result<(QueuePlace, bool), GatewayError> {
         let key = Bytes::from([name, &format!("/{lease:x}").into_bytes()[..]].concat());
         let txn = Txn {
             compares: vec![Compare::of(
@@ -68,7 +58,7 @@ impl Gateway {
             }],
             failure: vec![Op::Range(Query::of(KeyRange::single(key.clone())))],
         };
-        let reply = self.write(txn, context).await?.reply;
+        let reply = self.transact(txn, context).await?.reply;
         let created = match reply.results.first() {
             Some(OpResult::Range(page)) => page.kvs.first().map(|kv| kv.create_revision),
             _ => Some(reply.revision),
@@ -82,19 +72,20 @@ impl Gateway {
     }
 
     /// Waits until a place is at the head of its queue. Errors: it was deleted, since its lease has ended.
-    pub async fn await_head(
+    #[doc(hidden)]
+    pub async fn wait_for_head(
         &self,
         name: &Bytes,
         mut place: QueuePlace,
         context: &RequestContext,
-    ) -> Result<QueuePlace, RequestError> {
+    ) -> Result<QueuePlace, GatewayError> {
         loop {
             let (queue, revision) = self.queue(name, context).await?;
             // Another call with this lease may have created the key again, at the end of the queue.
             let is_own = |kv: &KeyValue| kv.key == place.key && kv.create_revision == place.created;
             if !queue.iter().any(is_own) {
                 let reason = "the lease has ended, and with it the place in the queue";
-                return Err(RequestError::Invalid(reason.to_owned()));
+                return Err(GatewayError::Invalid(reason.into()));
             }
             let before = queue
                 .into_iter()
@@ -108,18 +99,19 @@ impl Gateway {
                 Ok(result) => result?,
                 Err(_) => {
                     let reason = "others have been in the queue for all of this time";
-                    return Err(RequestError::Unavailable(reason.to_owned()));
+                    return Err(GatewayError::Unavailable(reason.into()));
                 }
             }
         }
     }
 
     /// Returns the head of a queue and the revision of the store; `None` if the queue is empty.
-    pub async fn queue_head(
+    #[doc(hidden)]
+    pub async fn head_of_queue(
         &self,
         name: &Bytes,
         context: &RequestContext,
-    ) -> Result<(Option<KeyValue>, Revision), RequestError> {
+    ) -> Result<(Option<KeyValue>, Revision), GatewayError> {
         let (queue, revision) = self.queue(name, context).await?;
         let head = queue.into_iter().min_by_key(|kv| kv.create_revision);
         Ok((head, revision))
@@ -169,23 +161,21 @@ impl Gateway {
             }
             yield_now().await;
         }
-        Err(RequestError::Unavailable(
-            "this node is stopping".to_owned(),
-        ))
+        Err(RequestError::Unavailable("this node is stopping".into()))
     }
 
     async fn queue(
         &self,
         name: &Bytes,
         context: &RequestContext,
-    ) -> Result<(Vec<KeyValue>, Revision), RequestError> {
+    ) -> Result<(Vec<KeyValue>, Revision), GatewayError> {
         // Its response is small, and may follow much later.
         AdmittedRequest::current().inspect(|request| request.forgo_reservations());
         let query = Query {
             skip_count: true,
             ..Query::of(members(name))
         };
-        let read = self.read_whole(query, Consistency::Linearizable, context);
+        let read = self.query_whole(query, Consistency::Linearizable, context);
         let reply = read.await?;
         Ok((reply.page.kvs, reply.revision))
     }

@@ -12,6 +12,7 @@ use super::{
     validate,
 };
 use crate::{
+    GatewayError,
     env::{rare, task::timeout},
     machine::{
         Caller, Footprint, MachineError, Op, OpResult, Page, Query, QueryError, Reader, Refusal,
@@ -47,12 +48,13 @@ pub struct ReadReply {
 
 impl Gateway {
     /// Reads keys.
-    pub async fn read(
+    #[doc(hidden)]
+    pub async fn query(
         &self,
         query: Query,
         consistency: Consistency,
         context: &RequestContext,
-    ) -> Result<ReadReply, RequestError> {
+    ) -> Result<ReadReply, GatewayError> {
         validate::query(&query)?;
         self.read_valid(query, consistency, context).await
     }
@@ -63,7 +65,7 @@ impl Gateway {
         query: Query,
         consistency: Consistency,
         context: &RequestContext,
-    ) -> Result<ReadReply, RequestError> {
+    ) -> Result<ReadReply, GatewayError> {
         let began_us = self.clock.now_us();
         if consistency == Consistency::Linearizable {
             // The disk works while the quorum is asked.
@@ -129,7 +131,7 @@ impl Gateway {
         &self,
         txn: Txn,
         context: &RequestContext,
-    ) -> Result<WriteReply, RequestError> {
+    ) -> Result<WriteReply, GatewayError> {
         let Some(reader) = self.reader_unless_stalled(context).await? else {
             return self.execute(Request::Txn(txn), context).await;
         };
@@ -152,10 +154,10 @@ impl Gateway {
         &self,
         result: Result<T, QueryError>,
         context: &RequestContext,
-    ) -> Result<T, RequestError> {
+    ) -> Result<T, GatewayError> {
         match result {
             Ok(found) => Ok(found),
-            Err(error) => Err(self.read_error(error, &context.caller).await),
+            Err(error) => Err(self.read_error(error, &context.caller).await.into()),
         }
     }
 
@@ -167,7 +169,7 @@ impl Gateway {
                 self.host.report_damage(SHARD, &error).await;
                 let reason =
                     "the state of this node is damaged and being replaced: ask another node";
-                RequestError::Unavailable(reason.to_owned())
+                RequestError::Unavailable(reason.into())
             }
             QueryError::Machine(MachineError::Storage(error)) if self.has_other_members() => {
                 RequestError::Unavailable(format!("{error}: ask another node"))
@@ -204,10 +206,10 @@ impl Gateway {
         &self,
         query: Query,
         context: &RequestContext,
-    ) -> Result<ReadReply, RequestError> {
+    ) -> Result<ReadReply, GatewayError> {
         rare::probe("the leader executed a read for a node with a stalled disk");
         let txn = Txn::of(Op::Range(query));
-        let unavailable = |reason| RequestError::Unavailable(reason);
+        let unavailable = |reason| GatewayError::Unavailable(reason);
         // A read must not use up a sequence number: after "not done" the client may send a write with it.
         let context = context.clone().identified_by(None);
         match self.execute(Request::Txn(txn), &context).await {
@@ -218,17 +220,17 @@ impl Gateway {
                     term,
                     behind: None,
                 }),
-                _ => Err(unavailable("the leader's reply has no keys".to_owned())),
+                _ => Err(unavailable("the leader's reply has no keys".into())),
             },
             // A read has no effect.
-            Err(RequestError::Unknown(reason)) => Err(unavailable(reason)),
+            Err(GatewayError::Unknown(reason)) => Err(unavailable(reason)),
             // These limits are those of a transaction. Other nodes read the range in pages.
-            Err(RequestError::Refused(
+            Err(GatewayError::Refused(
                 Refusal::ReplyTooLarge { .. } | Refusal::TooManyReads { .. },
             )) => {
                 let reason =
                     "the disk of this node has stalled, and the range is large: ask another node";
-                Err(unavailable(reason.to_owned()))
+                Err(unavailable(reason.into()))
             }
             Err(error) => Err(error),
         }
@@ -263,7 +265,7 @@ impl Gateway {
                 }
                 Ok(Ok(_)) => {
                     let reason = "the restored cluster has not chosen its revision yet";
-                    return Err(RequestError::Unavailable(reason.to_owned()));
+                    return Err(RequestError::Unavailable(reason.into()));
                 }
                 Ok(Err(error)) => return Err(error),
                 Err(_) if interval.is_some() => {}

@@ -1,7 +1,7 @@
 //! The readiness of a node. Probes check a read and the replicas; the health service and systemd wait for the replicas alone.
 
 use super::{Consistency, Gateway, RequestContext};
-use crate::{machine::Txn, node::RequestError};
+use crate::{GatewayError, machine::Txn};
 
 #[doc(hidden)]
 impl Gateway {
@@ -11,23 +11,23 @@ impl Gateway {
         &self,
         consistency: Consistency,
         context: &RequestContext,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), GatewayError> {
         match consistency {
             Consistency::Linearizable => {
                 self.read_txn(Txn::default(), context).await?;
                 // A new member may have learned of the shards during the read.
                 self.await_replicas(context).await
             }
-            Consistency::Stale(least) => self.stale_reader(least, context).await.map(drop),
+            Consistency::Stale(least) => Ok(self.stale_reader(least, context).await.map(drop)?),
         }
     }
 
     /// Waits until this node holds its replicas of data shards, caught up and verified. Errors: what it lacks at the deadline.
-    pub async fn await_replicas(&self, context: &RequestContext) -> Result<(), RequestError> {
+    pub async fn await_replicas(&self, context: &RequestContext) -> Result<(), GatewayError> {
         let reported = self.host.reported_revisions();
         while let Some(reason) = self.host.lacks_replicas(&reported, self.absence()) {
             if !self.pause(context).await {
-                return Err(RequestError::Unavailable(reason));
+                return Err(GatewayError::Unavailable(reason.into()));
             }
         }
         Ok(())

@@ -4,6 +4,7 @@ use futures_util::future::join_all;
 
 use super::{Gateway, RequestContext};
 use crate::{
+    GatewayError,
     env::task::timeout,
     machine::{PlacedShard, ReplicaState, ShardCommand, ShardOrder, since},
     node::RequestError,
@@ -63,18 +64,18 @@ impl Gateway {
         chosen: Option<NodeId>,
         is_confirmed: bool,
         context: &RequestContext,
-    ) -> Result<ShardRecovery, RequestError> {
+    ) -> Result<ShardRecovery, GatewayError> {
         loop {
             let placement = self.latest_placement(context).await?;
             let placed = placement.find(shard).map_err(RequestError::Invalid)?;
             if self.host.cluster_version(super::SHARD) < since::EPOCHS {
                 let reason = "not all members support this: save the survivors with `sicli backup save --survivor`, and restore that";
-                return Err(RequestError::Invalid(reason.to_owned()));
+                return Err(GatewayError::Invalid(reason.into()));
             }
             let system = self.host.stale(super::SHARD)?;
             if system.with_order(ShardOrder::has_founded_shards) == Some(false) {
                 let reason = "a split is not complete: if it stays so, save the survivors with `sicli backup save --survivor`, and restore that";
-                return Err(RequestError::Invalid(reason.to_owned()));
+                return Err(GatewayError::Invalid(reason.into()));
             }
             // Lost members never answer, and the command needs time too.
             let members = placement.membership().members();

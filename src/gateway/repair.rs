@@ -2,8 +2,8 @@
 
 use super::{Gateway, RequestContext};
 use crate::{
+    GatewayError,
     machine::{Reply, ShardCommand, since},
-    node::RequestError,
     types::{NodeId, Revision, ShardId},
 };
 
@@ -15,11 +15,11 @@ impl Gateway {
         shard: ShardId,
         member: NodeId,
         context: &RequestContext,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), GatewayError> {
         let own = self.host.id();
         if member != own {
             let reason = format!("this is {own}: add the address of {member} to the endpoints");
-            return Err(RequestError::Unavailable(reason));
+            return Err(GatewayError::Unavailable(reason.into()));
         }
         self.await_local_state(context).await?;
         self.check_root(context)?;
@@ -31,13 +31,13 @@ impl Gateway {
 
     /// Has all data shards take the leases and users of the system group, and continue above every earlier revision. Returns
     /// their new revision, before they have reached it. The call may be repeated.
-    pub async fn reconcile(&self, context: &RequestContext) -> Result<Revision, RequestError> {
+    pub async fn reconcile(&self, context: &RequestContext) -> Result<Revision, GatewayError> {
         loop {
             let reader = self.linearizable_reader(context).await?;
             self.check_root(context)?;
             if reader.data_shards().is_none() {
                 let reason = "the cluster has one shard, so there is nothing to reconcile";
-                return Err(RequestError::Invalid(reason.to_owned()));
+                return Err(GatewayError::Invalid(reason.into()));
             }
             let tried = self.try_command(ShardCommand::Reconcile, since::RECONCILIATION, context);
             if let Some(Reply { revision, .. }) = tried.await? {

@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use super::{Gateway, RequestContext, SHARD, WriteReply};
 use crate::{
+    GatewayError,
     cluster::{AdminError, AdminErrorKind},
     machine::{AuthChange, AuthError, Caller, ClusterSettings, Refusal, Request},
     node::RequestError,
@@ -71,23 +72,25 @@ impl Gateway {
     }
 
     /// Changes users and roles.
-    pub async fn change_users(
+    #[doc(hidden)]
+    pub async fn change_auth(
         &self,
         change: AuthChange,
         context: &RequestContext,
-    ) -> Result<WriteReply, RequestError> {
+    ) -> Result<WriteReply, GatewayError> {
         self.execute_when_supported(Request::Auth(change), context)
             .await
     }
 
     /// Raises or ends the alarm that a member has no space; 0 stands for all members. The reply tells whether that changed
     /// anything.
-    pub async fn set_alarm(
+    #[doc(hidden)]
+    pub async fn change_space_alarm(
         &self,
         member: NodeId,
         is_active: bool,
         context: &RequestContext,
-    ) -> Result<WriteReply, RequestError> {
+    ) -> Result<WriteReply, GatewayError> {
         if is_active && member.0 != 0 && self.members().get(member).is_none() {
             return Err(AdminError::new(AdminErrorKind::NotFound, "member not found").into());
         }
@@ -96,12 +99,13 @@ impl Gateway {
     }
 
     /// Raises or ends the alarm that the state of a member was wrong. The reply tells whether that changed anything.
-    pub async fn set_corruption_alarm(
+    #[doc(hidden)]
+    pub async fn change_corruption_alarm(
         &self,
         member: NodeId,
         is_active: bool,
         context: &RequestContext,
-    ) -> Result<WriteReply, RequestError> {
+    ) -> Result<WriteReply, GatewayError> {
         let request = Request::CorruptionAlarm { member, is_active };
         self.execute_when_supported(request, context).await
     }

@@ -4,11 +4,14 @@ use bytes::Bytes;
 
 use super::{Gateway, RequestContext, SHARD};
 use crate::{
+    GatewayError,
+    cluster::Reason,
     env::task::timeout,
     machine::{
         Expiry, Footprint, KeyRange, Reader, Reply, Request, ShardCommand, ShardSet, SlotMap,
     },
-    node::{RequestError, WriteResult},
+    node::RequestError,
+    rpc::LeaderResult,
     types::{Revision, ShardId},
 };
 
@@ -24,18 +27,17 @@ impl Gateway {
         shard: ShardId,
         command: Bytes,
         context: &RequestContext,
-    ) -> Result<WriteResult, RequestError> {
+    ) -> Result<LeaderResult, GatewayError> {
         let result = self
             .host
-            .write(shard, command, self.expiry_us(context))
+            .propose(shard, command, self.expiry_us(context))
             .await;
-        let named = |reason| format!("shard {}: {reason}", shard.0);
+        let named = |reason| in_shard(shard, reason);
         Ok(match result {
-            _ if shard == SHARD => result?,
-            Ok(WriteResult::NotDone(reason)) => WriteResult::NotDone(named(reason)),
-            Ok(WriteResult::Unknown(reason)) => WriteResult::Unknown(named(reason)),
-            Err(RequestError::Invalid(_)) => {
-                WriteResult::NotDone(named("this node has not started it yet".to_owned()))
+            Ok(LeaderResult::NotDone(reason)) => LeaderResult::NotDone(named(reason)),
+            Ok(LeaderResult::Unknown(reason)) => LeaderResult::Unknown(named(reason)),
+            Err(RequestError::Invalid(_)) if shard != SHARD => {
+                LeaderResult::NotDone(named("this node has not started it yet".into()))
             }
             result => result?,
         })
@@ -47,7 +49,7 @@ impl Gateway {
         &self,
         request: &Request,
         context: &RequestContext,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), GatewayError> {
         let mut leases = match request {
             Request::Txn(txn) | Request::Sequence(txn) => Footprint::of(txn).leases().to_vec(),
             Request::LeaseRevoke(id) => vec![*id],
@@ -78,7 +80,7 @@ impl Gateway {
         keys: &KeyRange,
         context: &RequestContext,
         read: impl Future<Output = T> + Unpin,
-    ) -> impl Future<Output = Result<T, RequestError>> {
+    ) -> impl Future<Output = Result<T, GatewayError>> {
         self.await_needed(reader, |map| map.shards_of(keys), context, read)
     }
 
@@ -89,13 +91,13 @@ impl Gateway {
         needs: impl Fn(&SlotMap) -> ShardSet,
         context: &RequestContext,
         mut read: impl Future<Output = T> + Unpin,
-    ) -> Result<T, RequestError> {
+    ) -> Result<T, GatewayError> {
         let needed = || reader.slot_map().as_ref().map(&needs).unwrap_or_default();
         while !reader.is_stale()
             && let Some(reason) = self.host.read_refusal(needed)
         {
             if !Box::pin(self.pause(context)).await {
-                return Err(RequestError::Unavailable(reason));
+                return Err(GatewayError::Unavailable(reason));
             }
         }
         let mut patience = self.patience(context);
@@ -103,15 +105,12 @@ impl Gateway {
             if let Ok(result) = timeout(patience, &mut read).await {
                 return Ok(result);
             }
-            if let Some(ShardId(shard)) = reader.lagging_shard(needed()) {
-                let reason = format!("shard {shard} is unavailable, or behind on this node");
-                return Err(RequestError::Unavailable(reason));
+            if let Some(shard) = reader.lagging_shard(needed()) {
+                return Err(GatewayError::Unavailable(Reason::ShardBehind(shard)));
             }
             // Nobody repeats its queries to other nodes any more.
             if reader.is_gone() {
-                return Err(RequestError::Unavailable(
-                    "this node is stopping".to_owned(),
-                ));
+                return Err(GatewayError::Unavailable("this node is stopping".into()));
             }
             // A long scan has no deadline here.
             patience = self.request_timeout();
@@ -142,19 +141,33 @@ impl Gateway {
         command: ShardCommand,
         version: u32,
         context: &RequestContext,
-    ) -> Result<Option<Reply>, RequestError> {
+    ) -> Result<Option<Reply>, GatewayError> {
         let result = match self.host.cluster_version(SHARD) >= version {
             true => self.attempt(SHARD, command.encode(), context).await?,
-            false => WriteResult::NotDone(
-                "not all members support this yet: start and upgrade them first".to_owned(),
+            false => LeaderResult::NotDone(
+                "not all members support this yet: start and upgrade them first".into(),
             ),
         };
         match result {
-            WriteResult::Done { outcome, .. } => Ok(Some(outcome?)),
-            WriteResult::NoSpace => Err(RequestError::NoSpace),
-            WriteResult::Unknown(reason) => Err(RequestError::Unknown(reason)),
-            WriteResult::NotDone(_) if self.pause(context).await => Ok(None),
-            WriteResult::NotDone(reason) => Err(RequestError::Unavailable(reason)),
+            LeaderResult::Applied { outcome, .. } => Ok(Some(outcome?)),
+            LeaderResult::NoSpace => Err(GatewayError::NoSpace),
+            LeaderResult::Unknown(reason) => Err(GatewayError::Unknown(reason)),
+            LeaderResult::NotDone(_) if self.pause(context).await => Ok(None),
+            LeaderResult::NotDone(reason) => Err(GatewayError::Unavailable(reason)),
+            _ => Err(mismatched_reply()),
         }
     }
+}
+
+/// Adds the shard to the reason why a write to it has failed, unless it is the system group.
+pub(super) fn in_shard(shard: ShardId, reason: Reason) -> Reason {
+    match shard {
+        SHARD => reason,
+        _ => Reason::InShard(shard, Box::new(reason)),
+    }
+}
+
+/// Returns the error of a write whose reply is of no kind that a write can have.
+pub(super) fn mismatched_reply() -> GatewayError {
+    GatewayError::Unknown("received the reply to another kind of request".into())
 }

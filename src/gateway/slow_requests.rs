@@ -8,9 +8,10 @@ use std::sync::{
 
 use super::{Gateway, SHARD};
 use crate::{
+    GatewayError,
     env::{Clock, LogLimit},
-    node::{RequestError, WriteResult},
     raft::RoleName,
+    rpc::LeaderResult,
 };
 
 /// Reports slow requests, and counts failed writes. Clones share the limit on messages.
@@ -33,8 +34,11 @@ impl SlowRequests {
     }
 
     /// Counts the result of an attempt to write.
-    pub(super) fn count(&self, result: &Result<WriteResult, RequestError>) {
-        let is_answered = matches!(result, Ok(WriteResult::Done { .. } | WriteResult::NoSpace));
+    pub(super) fn count(&self, result: &Result<LeaderResult, GatewayError>) {
+        let is_answered = matches!(
+            result,
+            Ok(LeaderResult::Applied { .. } | LeaderResult::NoSpace)
+        );
         if !is_answered {
             self.failed.fetch_add(1, Ordering::Relaxed);
         }

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use super::{Gateway, RequestContext, SHARD};
 use crate::{
+    GatewayError,
+    cluster::Reason,
     machine::{Caller, SHARDS_MAX, ShardCommand, ShardOrder, ShardPhase, since},
-    node::RequestError,
 };
 
 /// The timeout of one attempt to begin a split, and the pause after it.
@@ -25,20 +26,18 @@ struct ShardCounts {
 impl ShardCounts {
     /// Returns true if a command is needed to come to so many shards, from at most `present_max`. Errors: the reason why there is
     /// no way.
-    fn needs_split(self, shards: u32, present_max: u32) -> Result<bool, String> {
+    fn needs_split(self, shards: u32, present_max: u32) -> Result<bool, Reason> {
         let present = self.present;
         match self.next {
             _ if shards == present || self.next == Some(shards) => Ok(false),
-            Some(other) => Err(format!(
-                "a split into {other} shards is running: end it first, with `sicli shard cancel`"
-            )),
+            Some(other) => Err(Reason::SplitRunning(other)),
             None if shards < present => Err(format!(
                 "the cluster has {present} shards, which cannot be merged: restore a backup into a new cluster with \
                  `--shards {shards}`"
-            )),
+).into()),
             None if present > present_max => Err(format!(
                 "the cluster has {present} shards: raise their number with `sicli shard split {shards}`"
-            )),
+).into()),
             None => Ok(true),
         }
     }
@@ -65,8 +64,8 @@ impl Gateway {
         loop {
             let context = self.context(ATTEMPT_TIMEOUT).for_caller(Caller::Cluster);
             match self.split_from(1, shards, &context).await {
-                Ok(()) | Err(RequestError::Failed(_)) => return,
-                Err(RequestError::Invalid(reason)) => {
+                Ok(()) | Err(GatewayError::Failed(_)) => return,
+                Err(GatewayError::Invalid(reason)) => {
                     return tracing::error!("`--shards {shards}` has no effect: {reason}");
                 }
                 Err(_) => self.clock.sleep(ATTEMPT_PAUSE).await,
@@ -76,7 +75,7 @@ impl Gateway {
 
     /// Begins to split the cluster into so many shards, unless it has them or is preparing them. With 1 it cancels a split that is
     /// being prepared. Errors: the cluster has more shards, or prepares others.
-    pub async fn split(&self, shards: u32, context: &RequestContext) -> Result<(), RequestError> {
+    pub async fn split(&self, shards: u32, context: &RequestContext) -> Result<(), GatewayError> {
         self.split_from(SHARDS_MAX, shards, context).await
     }
 }
@@ -88,14 +87,14 @@ impl Gateway {
         present_max: u32,
         shards: u32,
         context: &RequestContext,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), GatewayError> {
         if !(1..=SHARDS_MAX).contains(&shards) {
             let reason = format!("a cluster has 1 to {SHARDS_MAX} shards, not {shards}");
-            return Err(RequestError::Invalid(reason));
+            return Err(GatewayError::Invalid(reason.into()));
         }
         if !self.await_leader(context).await {
             let reason = "there is no leader: start a majority of the nodes";
-            return Err(RequestError::Unavailable(reason.to_owned()));
+            return Err(GatewayError::Unavailable(reason.into()));
         }
         if shards == 1 {
             return self.cancel_split(context).await;
@@ -103,7 +102,7 @@ impl Gateway {
         loop {
             let counts = self.shard_counts(context).await?;
             let is_needed = counts.needs_split(shards, present_max);
-            if !is_needed.map_err(RequestError::Invalid)? {
+            if !is_needed.map_err(GatewayError::Invalid)? {
                 return Ok(());
             }
             self.host.sharding().check_room_to_split()?;
@@ -112,13 +111,13 @@ impl Gateway {
                 self.try_split(counts, shards, context).await?;
             } else if !self.pause(context).await {
                 let reason = "the last split is not complete: see `sicli shard list`";
-                return Err(RequestError::Unavailable(reason.to_owned()));
+                return Err(GatewayError::Unavailable(reason.into()));
             }
         }
     }
 
     /// Cancels the split that is being prepared. Errors: the last one is complete, or completes meanwhile.
-    async fn cancel_split(&self, context: &RequestContext) -> Result<(), RequestError> {
+    async fn cancel_split(&self, context: &RequestContext) -> Result<(), GatewayError> {
         let mut counts = self.shard_counts(context).await?;
         let without_split = counts.next.map_or(1, |_| counts.present);
         while counts.next.is_some() {
@@ -127,14 +126,15 @@ impl Gateway {
         }
         match counts.present {
             present if present == without_split => Ok(()),
-            present => Err(RequestError::Invalid(format!(
-                "the split into {present} shards is complete, and cannot be cancelled"
-            ))),
+            present => Err(GatewayError::Invalid(
+                format!("the split into {present} shards is complete, and cannot be cancelled")
+                    .into(),
+            )),
         }
     }
 
     /// Returns the present numbers to an administrator.
-    async fn shard_counts(&self, context: &RequestContext) -> Result<ShardCounts, RequestError> {
+    async fn shard_counts(&self, context: &RequestContext) -> Result<ShardCounts, GatewayError> {
         let reader = self.linearizable_reader(context).await?;
         self.check_root(context)?;
         Ok(ShardCounts {
@@ -150,7 +150,7 @@ impl Gateway {
         counts: ShardCounts,
         shards: u32,
         context: &RequestContext,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), GatewayError> {
         let version = match counts.present {
             1 => since::SHARDS,
             _ => since::FURTHER_SPLITS,
@@ -176,7 +176,7 @@ mod tests {
         };
         assert_eq!(counts.needs_split(8, SHARDS_MAX), Ok(true));
         assert_eq!(counts.needs_split(4, 1), Ok(false));
-        let refusal = counts.needs_split(8, 1).unwrap_err();
+        let refusal = counts.needs_split(8, 1).unwrap_err().to_string();
         assert!(refusal.contains("sicli shard split 8"), "{refusal}");
     }
 }

@@ -12,12 +12,12 @@ use bytes::Bytes;
 
 use super::{Gateway, QueuePlace, RequestContext};
 use crate::{
+    GatewayError,
     env::{
         rare,
         task::{oneshot, select, spawn, timeout},
     },
     machine::{Caller, Compare, KeyRange, Op, Refusal, Relation, Target, Txn},
-    node::RequestError,
 };
 
 /// The timeout of a step. A call waits for its turn in any number of them.
@@ -51,13 +51,14 @@ struct QueuedCall {
 impl Gateway {
     /// Takes a place in a queue and waits until it is at the head. A caller without a lease gets one, which nobody renews
     /// afterwards. Returns the place and the lease. After an error, or if the future is dropped, the caller leaves the queue.
-    pub async fn await_turn(
+    #[doc(hidden)]
+    pub async fn wait_for_turn(
         &self,
         name: &Bytes,
         lease: i64,
         value: Bytes,
         caller: &Caller,
-    ) -> Result<(QueuePlace, i64), RequestError> {
+    ) -> Result<(QueuePlace, i64), GatewayError> {
         loop {
             let (entered, waiting) = oneshot::channel();
             spawn(
@@ -82,7 +83,7 @@ impl Gateway {
                         .await?
                 }
                 // The creator has removed the key. If the lease has ended instead, the next attempt says so.
-                Err(RequestError::Invalid(_)) if created.place.is_none() => None,
+                Err(GatewayError::Invalid(_)) if created.place.is_none() => None,
                 Err(error) => return Err(error),
             };
             if let Some(place) = turn {
@@ -96,8 +97,8 @@ impl Gateway {
     /// Waits until a call is in its queue. Errors: there is a leader, but the outcome stays unknown for the time of a request.
     async fn await_entry(
         &self,
-        mut entered: oneshot::Receiver<Result<QueuedCall, RequestError>>,
-    ) -> Result<QueuedCall, RequestError> {
+        mut entered: oneshot::Receiver<Result<QueuedCall, GatewayError>>,
+    ) -> Result<QueuedCall, GatewayError> {
         let mut checks = 0;
         let reason = loop {
             match timeout(self.request_timeout() / LEADER_CHECKS, &mut entered).await {
@@ -108,7 +109,7 @@ impl Gateway {
                 Err(_) => checks += 1,
             }
         };
-        Err(RequestError::Unknown(reason.to_owned()))
+        Err(GatewayError::Unknown(reason.into()))
     }
 
     /// Enters a queue for a call, and leaves it unless the call keeps its place. As a task of its own it learns what it has
@@ -119,19 +120,19 @@ impl Gateway {
         mut lease: i64,
         value: Bytes,
         caller: Caller,
-        entered: oneshot::Sender<Result<QueuedCall, RequestError>>,
+        entered: oneshot::Sender<Result<QueuedCall, GatewayError>>,
     ) {
         let (context, mut created) = (self.step(&caller), Created::default());
         let (keep, kept) = oneshot::channel();
         let waiting = async {
             while lease == 0 {
                 let id = self.new_lease_id();
-                let granted = self.grant_lease(id, default_ttl_s(), &context).await;
+                let granted = self.lease_grant(id, default_ttl_s(), &context).await;
                 // A lease whose grant has an unknown outcome is revoked as well.
                 created.lease =
-                    matches!(granted, Ok(_) | Err(RequestError::Unknown(_))).then_some(id);
+                    matches!(granted, Ok(_) | Err(GatewayError::Unknown(_))).then_some(id);
                 match granted {
-                    Err(RequestError::Refused(Refusal::LeaseExists(_))) => {}
+                    Err(GatewayError::Refused(Refusal::LeaseExists(_))) => {}
                     granted => lease = granted?.0,
                 }
             }
@@ -156,11 +157,11 @@ impl Gateway {
         name: &Bytes,
         place: QueuePlace,
         caller: &Caller,
-    ) -> Result<QueuePlace, RequestError> {
+    ) -> Result<QueuePlace, GatewayError> {
         loop {
             let context = self.step(caller);
-            match self.await_head(name, place.clone(), &context).await {
-                Err(RequestError::Unavailable(_)) if self.remaining(&context).is_zero() => {}
+            match self.wait_for_head(name, place.clone(), &context).await {
+                Err(GatewayError::Unavailable(_)) if self.remaining(&context).is_zero() => {}
                 reached => return reached,
             }
         }
@@ -173,7 +174,7 @@ impl Gateway {
         lease: i64,
         value: Bytes,
         caller: &Caller,
-    ) -> Result<Option<QueuePlace>, RequestError> {
+    ) -> Result<Option<QueuePlace>, GatewayError> {
         let put = Op::PutLeased {
             key: place.key.clone(),
             value: Some(value),
@@ -184,17 +185,17 @@ impl Gateway {
         let context = self
             .context(self.request_timeout())
             .for_caller(caller.clone());
-        let reply = self.write(txn, &context).await?.reply;
+        let reply = self.transact(txn, &context).await?.reply;
         let revision = reply.revision;
         Ok(reply.succeeded.then_some(QueuePlace { revision, ..place }))
     }
 
     /// Renews a lease until that fails.
-    async fn renew(&self, lease: i64, caller: &Caller) -> RequestError {
+    async fn renew(&self, lease: i64, caller: &Caller) -> GatewayError {
         loop {
             let ttl = Duration::from_secs(default_ttl_s());
             self.clock.sleep(ttl / RENEWALS_PER_TTL).await;
-            match self.keep_alive(lease, &self.step(caller)).await {
+            match self.lease_keep_alive(lease, &self.step(caller)).await {
                 Ok(Some(_)) => {}
                 Ok(None) => return Refusal::LeaseNotFound(lease).into(),
                 Err(error) => return error,
@@ -212,16 +213,16 @@ impl Gateway {
         let context = self.step(&Caller::Cluster);
         loop {
             let left = match (lease, &place) {
-                (Some(lease), _) => self.revoke_lease(lease, &context).await,
+                (Some(lease), _) => self.lease_revoke(lease, &context).await,
                 (None, Some(place)) => {
                     rare::probe("a caller left a queue before its turn");
                     let delete = Op::delete(KeyRange::single(place.key.clone()));
                     let txn = only_if(place, Target::ModRevision(place.created), delete);
-                    self.write(txn, &context).await
+                    self.transact(txn, &context).await
                 }
                 (None, None) => return,
             };
-            if !matches!(left, Err(RequestError::Unknown(_))) || !self.pause(&context).await {
+            if !matches!(left, Err(GatewayError::Unknown(_))) || !self.pause(&context).await {
                 return;
             }
         }

@@ -6,9 +6,10 @@
 use bytes::Bytes;
 
 use crate::{
+    GatewayError,
+    cluster::Reason,
     config::{KEY_BYTES_MAX, Limits},
     machine::{KeyRange, Op, Query, RangeEnd, Txn},
-    node::RequestError,
 };
 
 /// Default maximum number of conditions, and of operations in each branch, of a transaction, as in etcd.
@@ -18,7 +19,7 @@ pub(super) const OPERATIONS_MAX: usize = 128;
 const COMMAND_OVERHEAD: usize = 1 << 20;
 
 /// Validates the numbers of conditions and operations in a transaction and in its nested ones.
-pub(super) fn operation_counts(txn: &Txn, most: usize) -> Result<(), RequestError> {
+pub(super) fn operation_counts(txn: &Txn, most: usize) -> Result<(), GatewayError> {
     for (name, count) in [
         ("compare", txn.compares.len()),
         ("success", txn.success.len()),
@@ -40,7 +41,7 @@ pub(super) fn operation_counts(txn: &Txn, most: usize) -> Result<(), RequestErro
 }
 
 /// Validates the sizes of the parts of a transaction.
-pub(super) fn txn(txn: &Txn, limits: &Limits) -> Result<(), RequestError> {
+pub(super) fn txn(txn: &Txn, limits: &Limits) -> Result<(), GatewayError> {
     for compare in &txn.compares {
         bounds(&compare.key, &compare.end)?;
     }
@@ -51,22 +52,17 @@ pub(super) fn txn(txn: &Txn, limits: &Limits) -> Result<(), RequestError> {
 }
 
 /// Validates a query.
-pub(super) fn query(query: &Query) -> Result<(), RequestError> {
+pub(super) fn query(query: &Query) -> Result<(), GatewayError> {
     range(&query.keys)
 }
 
 /// Validates the size of an encoded command.
-pub(super) fn command(command: &Bytes, limits: &Limits) -> Result<(), RequestError> {
+pub(super) fn command(command: &Bytes, limits: &Limits) -> Result<(), GatewayError> {
     let most = limits.value_bytes_max + COMMAND_OVERHEAD;
     at_most("bytes in the transaction", command.len(), most, VALUE_LIMIT)
 }
 
-/// Returns true if the reason why a request is invalid is the size of a value or of a whole write.
-pub fn exceeds_value_limit(reason: &str) -> bool {
-    (reason.strip_suffix(')')).is_some_and(|rest| rest.ends_with(VALUE_LIMIT))
-}
-
-fn operation(op: &Op, limits: &Limits) -> Result<(), RequestError> {
+fn operation(op: &Op, limits: &Limits) -> Result<(), GatewayError> {
     match op {
         Op::Put {
             key: bytes,
@@ -92,11 +88,11 @@ fn operation(op: &Op, limits: &Limits) -> Result<(), RequestError> {
     }
 }
 
-fn range(keys: &KeyRange) -> Result<(), RequestError> {
+fn range(keys: &KeyRange) -> Result<(), GatewayError> {
     bounds(&keys.start, &keys.end)
 }
 
-fn bounds(start: &Bytes, end: &RangeEnd) -> Result<(), RequestError> {
+fn bounds(start: &Bytes, end: &RangeEnd) -> Result<(), GatewayError> {
     // Clients continue a range, or end it, at the successor of a key: that key with a zero byte.
     let bound = |what, bound: &Bytes| {
         let bytes = bound.len() - usize::from(bound.ends_with(&[0]));
@@ -115,24 +111,27 @@ fn bounds(start: &Bytes, end: &RangeEnd) -> Result<(), RequestError> {
 const KEY_LIMIT: &str = "`limits.key_bytes_max`";
 const VALUE_LIMIT: &str = "`limits.value_bytes_max`";
 
-fn key(key: &Bytes, most: usize) -> Result<(), RequestError> {
+fn key(key: &Bytes, most: usize) -> Result<(), GatewayError> {
     if key.is_empty() {
-        return Err(RequestError::Invalid("the key is empty".into()));
+        return Err(GatewayError::Invalid("the key is empty".into()));
     }
     at_most("bytes in the key", key.len(), most, KEY_LIMIT)
 }
 
-fn value(value: &Bytes, limits: &Limits) -> Result<(), RequestError> {
+fn value(value: &Bytes, limits: &Limits) -> Result<(), GatewayError> {
     let most = limits.value_bytes_max;
     at_most("bytes in the value", value.len(), most, VALUE_LIMIT)
 }
 
-fn at_most(what: &str, found: usize, most: usize, set_by: &str) -> Result<(), RequestError> {
+fn at_most(what: &str, found: usize, most: usize, set_by: &str) -> Result<(), GatewayError> {
     if found <= most {
         return Ok(());
     }
     let text = format!("{found} {what} exceed the maximum of {most} ({set_by})");
-    Err(RequestError::Invalid(text))
+    Err(GatewayError::Invalid(match set_by {
+        VALUE_LIMIT => Reason::ValueLimit(text),
+        _ => Reason::Other(text),
+    }))
 }
 
 #[cfg(test)]

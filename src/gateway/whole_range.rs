@@ -13,12 +13,12 @@ use std::{future::ready, sync::Arc};
 
 use super::{Consistency, Gateway, ReadReply, RequestContext, SHARD, admission::refuse, validate};
 use crate::{
+    GatewayError,
     env::{
         rare,
         task::{OwnedSemaphorePermit, Semaphore, oneshot, timeout},
     },
     machine::{KeyValue, Op, Query, RangeEnd, Refusal, Selection, Selector, SortBy, Txn, since},
-    node::RequestError,
     types::key_after,
 };
 
@@ -95,11 +95,12 @@ impl RangePages {
 
 impl Gateway {
     /// Reads the next page of a range that is not complete. Only the first page has the number of keys in the range.
-    pub async fn next_page(
+    #[doc(hidden)]
+    pub async fn query_page(
         &self,
         pages: &mut RangePages,
         context: &RequestContext,
-    ) -> Result<ReadReply, RequestError> {
+    ) -> Result<ReadReply, GatewayError> {
         // A later page begins after a stored key, which may be longer than today's limit.
         if !pages.has_begun {
             validate::query(&pages.query)?;
@@ -112,15 +113,16 @@ impl Gateway {
 
     /// Reads all keys that a query asks for. If they are too large for one response, a query with a limit gets the first ones, and
     /// `more`. Errors: it has no limit.
-    pub async fn read_whole(
+    #[doc(hidden)]
+    pub async fn query_whole(
         &self,
         query: Query,
         consistency: Consistency,
         context: &RequestContext,
-    ) -> Result<ReadReply, RequestError> {
+    ) -> Result<ReadReply, GatewayError> {
         let grow = |bytes| {
             ready(match bytes > range_bytes_max() {
-                true => Err(RequestError::TooLarge(format!(
+                true => Err(GatewayError::TooLarge(format!(
                     "the range has more than {} bytes: read it in pages, with `limit`",
                     range_bytes_max()
                 ))),
@@ -143,17 +145,17 @@ impl Gateway {
     /// keys go to `join` instead of the reply, which returns the memory that they take. Errors: `grow` refuses the first page, or
     /// any page of a query without a limit.
     #[doc(hidden)]
-    pub async fn read_whole_within<F: Future<Output = Result<(), RequestError>>>(
+    pub async fn read_whole_within<F: Future<Output = Result<(), GatewayError>>>(
         &self,
         query: Query,
         consistency: Consistency,
         context: &RequestContext,
         grow: impl Fn(usize) -> F,
         mut join: impl FnMut(Vec<KeyValue>) -> usize,
-    ) -> Result<ReadReply, RequestError> {
+    ) -> Result<ReadReply, GatewayError> {
         let has_limit = query.limit > 0;
         let mut pages = RangePages::new(query, consistency);
-        let mut reply = self.next_page(&mut pages, context).await?;
+        let mut reply = self.query_page(&mut pages, context).await?;
         if pages.is_complete() {
             return Ok(reply);
         }
@@ -170,7 +172,7 @@ impl Gateway {
             }
             let grown = self.wait_for_room(grow(memory_bytes + page_bytes), context);
             match grown.await? {
-                Err(RequestError::TooLarge(_)) if may_end => return Ok(reply),
+                Err(GatewayError::TooLarge(_)) if may_end => return Ok(reply),
                 grown => grown?,
             }
             memory_bytes += join(kvs);
@@ -178,7 +180,7 @@ impl Gateway {
             if pages.is_complete() {
                 return Ok(reply);
             }
-            let next = self.next_page(&mut pages, context).await?.page;
+            let next = self.query_page(&mut pages, context).await?.page;
             (kvs, more) = (next.kvs, next.more);
         }
     }
@@ -194,13 +196,13 @@ impl Gateway {
         context: &RequestContext,
         grow: impl Fn(usize) -> F,
         offload: impl Fn(Box<dyn FnOnce() + Send>) -> O,
-    ) -> Result<ReadReply, RequestError>
+    ) -> Result<ReadReply, GatewayError>
     where
-        F: Future<Output = Result<(), RequestError>>,
-        O: Future<Output = Result<(), RequestError>>,
+        F: Future<Output = Result<(), GatewayError>>,
+        O: Future<Output = Result<(), GatewayError>>,
     {
         if query.count_only {
-            return self.read(query, consistency, context).await;
+            return self.query(query, consistency, context).await;
         }
         let mut selector = Selector::new(selection, &query, usize::MAX);
         let all = Query {
@@ -210,7 +212,7 @@ impl Gateway {
             ..query
         };
         let mut pages = RangePages::new(all, consistency);
-        let mut reply = self.next_page(&mut pages, context).await?;
+        let mut reply = self.query_page(&mut pages, context).await?;
         let _room = match pages.is_complete() {
             true => None,
             false => Some(self.room_to_join(context).await?),
@@ -230,14 +232,14 @@ impl Gateway {
                 reply.page = sort(bytes, &offload, || selector.finish()).await?;
                 return Ok(reply);
             }
-            kvs = self.next_page(&mut pages, context).await?.page.kvs;
+            kvs = self.query_page(&mut pages, context).await?.page.kvs;
         }
     }
 
     async fn room_to_join(
         &self,
         context: &RequestContext,
-    ) -> Result<OwnedSemaphorePermit, RequestError> {
+    ) -> Result<OwnedSemaphorePermit, GatewayError> {
         let room = self.whole_ranges.0.clone().acquire_owned();
         let room = self.wait_for_room(room, context).await?;
         // Joined ranges outgrow the memory that their first pages have reserved.
@@ -253,7 +255,7 @@ impl Gateway {
         &self,
         room: impl Future<Output = T>,
         context: &RequestContext,
-    ) -> Result<T, RequestError> {
+    ) -> Result<T, GatewayError> {
         let room = timeout(self.remaining(context), room).await;
         room.map_err(|_| too_many_ranges())
     }
@@ -268,14 +270,14 @@ impl Gateway {
         &self,
         txn: &Txn,
         context: &RequestContext,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), GatewayError> {
         let mut ops: Vec<&Op> = txn.success.iter().chain(&txn.failure).collect();
         while let Some(op) = ops.pop() {
             match op {
                 Op::Txn(txn) => ops.extend(txn.success.iter().chain(&txn.failure)),
                 Op::Range(query) if query.keys.end != RangeEnd::Single => {
                     let read = self
-                        .read(query.clone(), Consistency::Linearizable, context)
+                        .query(query.clone(), Consistency::Linearizable, context)
                         .await;
                     // The transaction itself meets other errors, or takes another branch.
                     if read.is_ok_and(|reply| reply.page.is_cut_short(query)) {
@@ -288,7 +290,7 @@ impl Gateway {
         Ok(())
     }
 
-    async fn await_whole_ranges(&self, context: &RequestContext) -> Result<(), RequestError> {
+    async fn await_whole_ranges(&self, context: &RequestContext) -> Result<(), GatewayError> {
         while !self.has_whole_ranges() {
             if !self.pause(context).await {
                 let (needed, version) = (since::WHOLE_RANGES, self.host.cluster_version(SHARD));
@@ -300,11 +302,11 @@ impl Gateway {
 }
 
 /// Does work that may sort candidates of so many bytes, through `offload` if they are many.
-async fn sort<T: Send + 'static, O: Future<Output = Result<(), RequestError>>>(
+async fn sort<T: Send + 'static, O: Future<Output = Result<(), GatewayError>>>(
     bytes: usize,
     offload: &impl Fn(Box<dyn FnOnce() + Send>) -> O,
     work: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
-) -> Result<T, RequestError> {
+) -> Result<T, GatewayError> {
     if bytes <= INLINE_SORT_BYTES {
         return Ok(work()?);
     }
@@ -313,7 +315,7 @@ async fn sort<T: Send + 'static, O: Future<Output = Result<(), RequestError>>>(
     Ok(result.await.expect("the work has ended")?)
 }
 
-fn too_many_ranges() -> RequestError {
+fn too_many_ranges() -> GatewayError {
     refuse("too many large ranges are being read: read them in pages")
 }
 

@@ -2,14 +2,21 @@
 
 use bytes::Bytes;
 
-use super::{Gateway, RequestContext, SHARD, admission::refuse, validate};
+use super::{
+    Gateway, RequestContext, SHARD,
+    admission::refuse,
+    shards::{in_shard, mismatched_reply},
+    validate,
+};
 use crate::{
+    GatewayError,
+    cluster::Reason,
     env::{rare, task::timeout},
     machine::{
         AuthError, CALLERS_VERSION, Caller, Command, Refusal, Reply, Request, ShardSet, Txn, since,
         single_slot, slot_of, tag_of_command,
     },
-    node::{RequestError, WriteResult},
+    rpc::LeaderResult,
     types::{Revision, ShardId, Term},
 };
 
@@ -24,11 +31,12 @@ pub struct WriteReply {
 
 impl Gateway {
     /// Executes a transaction; exactly once if the context has an identity.
-    pub async fn write(
+    #[doc(hidden)]
+    pub async fn transact(
         &self,
         txn: Txn,
         context: &RequestContext,
-    ) -> Result<WriteReply, RequestError> {
+    ) -> Result<WriteReply, GatewayError> {
         validate::operation_counts(&txn, self.operations_max)?;
         validate::txn(&txn, &self.limits)?;
         self.traffic.count_txn(&txn);
@@ -50,12 +58,13 @@ impl Gateway {
 
     /// Compacts the history before `revision`, which stays readable. With `is_physical` it waits until this node has
     /// removed the older versions from its files.
-    pub async fn compact(
+    #[doc(hidden)]
+    pub async fn compact_history(
         &self,
         revision: Revision,
         is_physical: bool,
         context: &RequestContext,
-    ) -> Result<WriteReply, RequestError> {
+    ) -> Result<WriteReply, GatewayError> {
         let compacted = self.execute(Request::Compact(revision), context).await?;
         if is_physical {
             self.remove_compacted(revision, context).await?;
@@ -68,7 +77,7 @@ impl Gateway {
         &self,
         revision: Revision,
         context: &RequestContext,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), GatewayError> {
         let reader = self.host.stale(SHARD)?;
         while !reader.is_reclaimed(revision) {
             let is_running = self.host.reclaim_space(SHARD).await.is_ok();
@@ -76,8 +85,10 @@ impl Gateway {
                 let reason = "the history is compacted, but its space is not free yet";
                 let all = reader.data_shards().map(ShardSet::all);
                 let lagging = all.and_then(|all| reader.lagging_shard(all));
-                let cause = lagging.map(|shard| format!("shard {} is unavailable: ", shard.0));
-                return Err(RequestError::Unknown(cause.unwrap_or_default() + reason));
+                let delayed = |shard| Reason::ShardDelays(shard, reason);
+                return Err(GatewayError::Unknown(
+                    lagging.map_or(reason.into(), delayed),
+                ));
             }
         }
         Ok(())
@@ -87,7 +98,7 @@ impl Gateway {
         &self,
         request: Request,
         context: &RequestContext,
-    ) -> Result<WriteReply, RequestError> {
+    ) -> Result<WriteReply, GatewayError> {
         if matches!(context.caller, Caller::User(_)) {
             Box::pin(self.check_leases(&request, context)).await?;
         }
@@ -127,21 +138,21 @@ impl Gateway {
             attempts += 1;
             let shard = self.shard_of(slot);
             let error = match self.attempt(shard, command.clone(), context).await {
-                Ok(WriteResult::Done { .. })
+                Ok(LeaderResult::Applied { .. })
                     if context.identity.is_some() && rare::buggify("ask again") =>
                 {
-                    let reason = "the simulation discarded the reply".to_owned();
+                    let reason = Reason::from("the simulation discarded the reply");
                     doubt = Some(reason.clone());
-                    RequestError::Unknown(reason)
+                    GatewayError::Unknown(reason)
                 }
-                Ok(WriteResult::Done {
+                Ok(LeaderResult::Applied {
                     outcome: Err(Refusal::Auth(AuthError::UserEmpty)),
                     ..
                 }) if omits_caller => {
-                    let reason = "this node did not know the users yet: try again".to_owned();
-                    return Err(with_doubt(RequestError::Unavailable(reason), doubt));
+                    let reason = "this node did not know the users yet: try again".into();
+                    return Err(with_doubt(GatewayError::Unavailable(reason), doubt));
                 }
-                Ok(WriteResult::Done { at, outcome }) => {
+                Ok(LeaderResult::Applied { at, outcome }) => {
                     self.report_slow_write(began_us, attempts);
                     let reply =
                         outcome.map_err(|refusal| self.refused(refusal, &context.caller))?;
@@ -153,12 +164,13 @@ impl Gateway {
                     };
                     return Ok(WriteReply { reply, term });
                 }
-                Ok(WriteResult::NotDone(reason)) => RequestError::Unavailable(reason),
-                Ok(WriteResult::NoSpace) => return Err(with_doubt(RequestError::NoSpace, doubt)),
-                Ok(WriteResult::Unknown(reason)) => {
+                Ok(LeaderResult::NotDone(reason)) => GatewayError::Unavailable(reason),
+                Ok(LeaderResult::NoSpace) => return Err(with_doubt(GatewayError::NoSpace, doubt)),
+                Ok(LeaderResult::Unknown(reason)) => {
                     doubt = Some(reason.clone());
-                    RequestError::Unknown(reason)
+                    GatewayError::Unknown(reason)
                 }
+                Ok(_) => return Err(mismatched_reply()),
                 Err(error) => return Err(with_doubt(error, doubt)),
             };
             let is_retryable = doubt.is_none() || context.identity.is_some();
@@ -184,16 +196,16 @@ impl Gateway {
         shard: ShardId,
         command: Bytes,
         context: &RequestContext,
-    ) -> Result<WriteResult, RequestError> {
+    ) -> Result<LeaderResult, GatewayError> {
         let watched = self.watch_write(shard);
         let result = self.write_to(shard, command, context);
         let result = timeout(self.remaining(context), result)
             .await
             .unwrap_or_else(|_| {
-                Err(RequestError::Unknown(match shard {
-                    SHARD => "no response within the deadline".to_owned(),
-                    _ => format!("shard {}: no response within the deadline", shard.0),
-                }))
+                Err(GatewayError::Unknown(in_shard(
+                    shard,
+                    "no response within the deadline".into(),
+                )))
             });
         self.slow.count(&result);
         watched.end(&result);
@@ -203,10 +215,10 @@ impl Gateway {
 
 /// Returns the error of a write whose earlier attempt had an unknown outcome. That a later attempt had no
 /// effect proves nothing about the earlier one.
-fn with_doubt(error: RequestError, doubt: Option<String>) -> RequestError {
+fn with_doubt(error: GatewayError, doubt: Option<Reason>) -> GatewayError {
     match (error, doubt) {
-        (RequestError::Unavailable(_) | RequestError::NoSpace, Some(reason)) => {
-            RequestError::Unknown(reason)
+        (GatewayError::Unavailable(_) | GatewayError::NoSpace, Some(reason)) => {
+            GatewayError::Unknown(reason)
         }
         (error, _) => error,
     }

@@ -10,9 +10,9 @@ use super::{
     admission::{is_large, page_bytes, results_bytes},
 };
 use crate::{
+    GatewayError,
     env::rare,
     machine::{KeyRange, Op, Query, REPLY_BYTES_MAX, RangeEnd, Reply, Txn},
-    node::RequestError,
 };
 
 /// The most keys that a write returns without an estimate. The updates of Kubernetes and the recipes of locks stay within that.
@@ -93,7 +93,7 @@ impl Gateway {
         &self,
         txn: &Txn,
         context: &RequestContext,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), GatewayError> {
         let bytes = match self.estimate_reply(txn, context).await {
             Ok(bytes) if is_large(bytes) => {
                 rare::probe("a write reserved the memory of its reply");
@@ -119,7 +119,7 @@ impl Gateway {
         &self,
         txn: &Txn,
         context: &RequestContext,
-    ) -> Result<usize, RequestError> {
+    ) -> Result<usize, GatewayError> {
         let patience = self.election_timeout().min(self.remaining(context) / 4);
         let context = self.context(patience).for_caller(context.caller.clone());
         let reader = self.stale_reader(0, &context).await?;

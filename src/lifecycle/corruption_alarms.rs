@@ -76,7 +76,7 @@ impl CorruptionAlarms {
     /// Tries once to raise the alarm of a member. Returns true if it is active.
     async fn raise(&self, member: NodeId) -> bool {
         let context = self.gateway.context(TIMEOUT).for_caller(Caller::Cluster);
-        let raised = self.gateway.set_corruption_alarm(member, true, &context);
+        let raised = self.gateway.change_corruption_alarm(member, true, &context);
         raised.await.is_ok()
     }
 }

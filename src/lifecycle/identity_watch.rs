@@ -6,7 +6,7 @@ use crate::{
     cluster::Directory,
     env::{Clock, task::select},
     gateway::SHARD,
-    node::Node,
+    node::{FailureCause, Node},
 };
 
 /// The pause between two attempts to read the state of a node that has just started.
@@ -17,12 +17,14 @@ pub(super) async fn watch_identity(host: Node, directory: Directory, clock: Cloc
     select! {
         biased;
         // It is no dismissal, which would make a pod discard its data.
-        report = directory.reported(|reports| &reports.original) => host.fail(format!(
+        report = directory.reported(|reports| &reports.original) => host.fail(FailureCause::SecondProcess.because(format!(
             "{report}. If that one is the member, delete this copy, or make it a cluster of its own with `sisyphus \
              force-new-cluster`. If this one is, stop the other first"
-        )),
+        ))),
         report = directory.reported(|reports| &reports.successor) => host.dismiss_for_good(&report).await,
-        report = predecessor_of_empty_cluster(&host, &directory, &clock) => host.dismiss(&report).await,
+        report = predecessor_of_empty_cluster(&host, &directory, &clock) => {
+            host.dismiss_as(FailureCause::CalledAsAnother, &report).await;
+        }
     }
 }
 

@@ -9,9 +9,7 @@ use super::{
 use crate::{
     client::{Client, ClientError},
     cluster::{CERTIFICATE_REQUIRED, Members},
-    config,
-    config::Config,
-    machine::AuthError,
+    config::{self, Config},
     proto::{
         etcdserverpb as pb,
         etcdserverpb::{Introduction, MemberAddRequest, MemberUpdateRequest},
@@ -52,7 +50,7 @@ pub(super) async fn join(
             // The members have changed: the next step follows at once.
             Ok(None) => continue,
             Err(error) => {
-                let reason = match needs_login(&error) {
+                let reason = match client.was_denied() {
                     true => format!("{error}: {LOGIN_REMEDY}"),
                     false => error.to_string(),
                 };
@@ -124,22 +122,13 @@ async fn try_join(
             };
             let members = match client.update_member(&introduction).await {
                 // An administrator has prepared the place. The node introduces itself as a peer, like a founder.
-                Err(error) if needs_login(&error) && has_own_address(prepared, own) => members,
+                Err(_) if client.was_denied() && has_own_address(prepared, own) => members,
                 introduced => Members::founding(introduced?.iter().map(decode_member)),
             };
             let node = NodeId(prepared.id);
             Ok(Some(taking_place(node, &list.members, members, rng)))
         }
     }
-}
-
-/// Returns true if a request was refused because this node has no user who is an administrator.
-fn needs_login(error: &ClientError) -> bool {
-    let text = error.to_string();
-    let refusals = [AuthError::UserEmpty, AuthError::PermissionDenied];
-    refusals
-        .iter()
-        .any(|refusal| text.contains(&refusal.to_string()))
 }
 
 /// Returns true if a member that has not started is a founder, and the configuration does not list it. The founding membership

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     cluster::Directory,
     env::{Clock, Transport},
-    node::Observer,
+    node::{FailureReason, Observer},
     proto::etcdserverpb::MemberListResponse,
 };
 
@@ -45,7 +45,7 @@ pub trait Platform: Send {
     async fn close_peers(&mut self, _node: &AssembledNode, _clock: Clock) {}
 
     /// Prepares the next start, after the node has stopped for `reason`. The data directory stays locked.
-    async fn renew(&mut self, _settings: &Settings, _reason: &str) -> Result<(), StartError> {
+    async fn renew(&mut self, _settings: &Settings, _: &FailureReason) -> Result<(), StartError> {
         Ok(())
     }
 }

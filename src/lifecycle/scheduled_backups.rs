@@ -204,7 +204,7 @@ impl ScheduledBackups {
         }
         drop(snapshot);
         let backup = writer.finish().await?;
-        let hashed = self.gateway.key_hash(backup.revision()).await;
+        let hashed = self.gateway.hash_keys(backup.revision()).await;
         let key_hash = hashed.ok().map(|(hash, ..)| hash);
         backup.commit(self.gateway.status().cluster, key_hash).await
     }

@@ -7,6 +7,7 @@ use thiserror::Error;
 use super::{AssembledNode, Platform, StartError, settings::Settings, start};
 use crate::{
     env::task::{boxed, select, timeout},
+    node::FailureReason,
     types::NodeId,
 };
 
@@ -27,10 +28,10 @@ pub struct Supervisor<P> {
 pub enum NodeEnd {
     /// It has failed for this reason.
     #[error("node {} has failed: {}", .0.0, .1)]
-    Failed(NodeId, String),
+    Failed(NodeId, FailureReason),
     /// It has stopped to start again for this reason, and its disk has not finished the last operations.
     #[error("node {} has failed: {}; its disk has not responded for {RELEASE_TIMEOUT:?}", .0.0, .1)]
-    Unreleased(NodeId, String),
+    Unreleased(NodeId, FailureReason),
     /// It does not start again.
     #[error(transparent)]
     Start(#[from] StartError),
@@ -60,9 +61,9 @@ impl<P: Platform> Supervisor<P> {
         while let Some(AssembledNode { host, .. }) = &self.node {
             let (id, failure) = (host.id(), host.failure());
             let reason = select! {
-            biased;
-            reason = failure.wait() => reason,
-            () = &mut signal => break,
+                biased;
+                reason = failure.fatal_reason() => reason,
+                () = &mut signal => break,
             };
             if !failure.is_repairable() {
                 return Err(NodeEnd::Failed(id, reason));
@@ -76,9 +77,9 @@ impl<P: Platform> Supervisor<P> {
                 boxed(start(&self.settings, &mut self.platform)).await
             };
             self.node = select! {
-            biased;
-            () = &mut signal => None,
-            node = started => Some(node?),
+                biased;
+                () = &mut signal => None,
+                node = started => Some(node?),
             };
         }
         Ok(())

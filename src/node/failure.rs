@@ -1,18 +1,39 @@
 //! The end of a node's service: a disk that failed, state that cannot be understood, or a cluster that is
 //! newer than the node's software.
 
-use crate::{env::task::watch, node::RequestError};
+use thiserror::Error;
+
+use crate::{env::task::watch, node::RequestError, types::ShardId};
 
 /// The failure of a node, which all its stages can report. The first reason is kept.
 #[derive(Clone, Debug)]
 pub struct Failure {
-    reason: watch::Sender<Option<Reason>>,
+    first: watch::Sender<Option<(FailureReason, Remedy)>>,
 }
 
-#[derive(Clone, Debug)]
-struct Reason {
-    text: String,
-    remedy: Remedy,
+/// The reason why a node or a replica stops.
+#[derive(Clone, Debug, Error)]
+#[error("{text}")]
+pub struct FailureReason {
+    /// The kind of the failure.
+    pub cause: FailureCause,
+    /// The explanation for an operator.
+    pub text: String,
+}
+
+/// The kinds of failures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FailureCause {
+    /// The node was removed, or the others reject it for good.
+    Dismissed,
+    /// It is alone and empty, and another cluster calls it as a member that has lost its disk.
+    CalledAsAnother,
+    /// Another process runs as the same member.
+    SecondProcess,
+    /// The state of its replica of this shard differs from that of a majority.
+    Outvoted(ShardId),
+    /// A disk, its data, or the version of the cluster.
+    Other,
 }
 
 /// The way in which a node can serve again.
@@ -26,10 +47,23 @@ enum Remedy {
     Upgrade,
 }
 
+impl FailureCause {
+    /// Returns a reason of this kind.
+    pub fn because(self, text: String) -> FailureReason {
+        FailureReason { cause: self, text }
+    }
+}
+
+impl From<String> for FailureReason {
+    fn from(text: String) -> Self {
+        FailureCause::Other.because(text)
+    }
+}
+
 impl Default for Failure {
     fn default() -> Self {
-        let reason = watch::Sender::new(None);
-        Failure { reason }
+        let first = watch::Sender::new(None);
+        Failure { first }
     }
 }
 
@@ -37,41 +71,41 @@ impl Failure {
     /// Returns a failure that ends the process.
     #[doc(hidden)]
     pub fn of(reason: String) -> Failure {
-        let remedy = Remedy::NewProcess;
-        let reason = watch::Sender::new(Some(Reason {
-            text: reason,
-            remedy,
-        }));
-        Failure { reason }
+        let first = watch::Sender::new(Some((reason.into(), Remedy::NewProcess)));
+        Failure { first }
     }
 
     /// Ends the node's service for `reason`, and with it the process.
-    pub(super) fn report(&self, reason: String) {
-        self.end(reason, Remedy::NewProcess);
+    pub(super) fn report(&self, reason: impl Into<FailureReason>) {
+        self.end(reason.into(), Remedy::NewProcess);
     }
 
     /// Ends the node's service for `reason`. The node must start again, and is repaired then.
-    pub(super) fn restart(&self, reason: String) {
-        self.end(reason, Remedy::Restart);
+    pub(super) fn restart(&self, reason: impl Into<FailureReason>) {
+        self.end(reason.into(), Remedy::Restart);
     }
 
     /// Ends the node's service for a reason that a restart does not cure. The process stays up and is not
     /// ready, so that it is neither restarted in a loop nor asked.
     pub(super) fn suspend(&self, reason: String) {
-        self.end(reason, Remedy::Upgrade);
+        self.end(reason.into(), Remedy::Upgrade);
     }
 
-    fn end(&self, text: String, remedy: Remedy) {
-        tracing::error!("{text}; this node stops serving");
-        let reason = Reason { text, remedy };
-        self.reason
-            .send_modify(|first| _ = first.get_or_insert(reason));
+    fn end(&self, reason: FailureReason, remedy: Remedy) {
+        tracing::error!("{reason}; this node stops serving");
+        self.first
+            .send_modify(|first| _ = first.get_or_insert((reason, remedy)));
     }
 
     /// Returns the reason, if the node has stopped serving.
     pub fn reason(&self) -> Option<String> {
-        let reason = self.reason.borrow();
-        reason.as_ref().map(|reason| reason.text.clone())
+        self.typed_reason().map(|reason| reason.text)
+    }
+
+    /// Returns it with its cause.
+    #[doc(hidden)]
+    pub fn typed_reason(&self) -> Option<FailureReason> {
+        Some(self.first.borrow().as_ref()?.0.clone())
     }
 
     /// Errors: the node has stopped serving.
@@ -81,35 +115,37 @@ impl Failure {
 
     /// Returns true if the process has to end.
     pub fn is_fatal(&self) -> bool {
-        let reason = self.reason.borrow();
-        reason
-            .as_ref()
-            .is_some_and(|reason| reason.remedy != Remedy::Upgrade)
+        matches!(
+            *self.first.borrow(),
+            Some((_, Remedy::NewProcess | Remedy::Restart))
+        )
     }
 
     /// Returns true if the node repairs itself when it starts again, which needs no new process.
     pub fn is_repairable(&self) -> bool {
-        let reason = self.reason.borrow();
-        reason
-            .as_ref()
-            .is_some_and(|reason| reason.remedy == Remedy::Restart)
+        matches!(*self.first.borrow(), Some((_, Remedy::Restart)))
     }
 
     /// Returns true if the node has stopped serving.
     pub(super) fn is_reported(&self) -> bool {
-        self.reason.borrow().is_some()
+        self.first.borrow().is_some()
     }
 
     /// Waits for a failure that ends the process, and returns the reason.
     pub async fn wait(&self) -> String {
-        let mut reason = self.reason.subscribe();
-        let is_fatal = |reason: &Option<Reason>| {
-            reason
-                .as_ref()
-                .is_some_and(|it| it.remedy != Remedy::Upgrade)
-        };
-        // This value holds the sender.
-        let _ = reason.wait_for(is_fatal).await;
-        self.reason().unwrap_or_default()
+        self.fatal_reason().await.text
+    }
+
+    /// Returns it with its cause.
+    #[doc(hidden)]
+    pub async fn fatal_reason(&self) -> FailureReason {
+        let mut changes = self.first.subscribe();
+        loop {
+            if let Some(reason) = self.typed_reason().filter(|_| self.is_fatal()) {
+                return reason;
+            }
+            // This value holds the sender.
+            let _ = changes.changed().await;
+        }
     }
 }

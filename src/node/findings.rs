@@ -8,6 +8,7 @@ use std::{
 use parking_lot::Mutex;
 
 use crate::{
+    cluster::Reason,
     env::task::Notify,
     machine::{MachineError, Reader, ShardSet},
     node::shard::{SYSTEM, data_shards, owner_of_file},
@@ -67,15 +68,12 @@ impl Findings {
 
     /// Returns the reason why a linearizable read cannot rely on this node's replicas of the system group, which `system` reads,
     /// and of the data shards that are `needed`.
-    pub fn read_refusal(&self, system: &Reader, needed: impl Fn() -> ShardSet) -> Option<String> {
+    pub fn read_refusal(&self, system: &Reader, needed: impl Fn() -> ShardSet) -> Option<Reason> {
         if let Some(shard) = self.disputed.among(&needed) {
-            return Some(describe_dispute(shard));
+            return Some(describe_dispute(shard).into());
         }
         let local = || ShardSet::from_iter(needed().iter().filter(|it| !system.is_remote(*it)));
-        let ShardId(shard) = self.unmatched.among(local)?;
-        Some(format!(
-            "shard {shard} is unavailable, or its leader has not confirmed the replica on this node yet"
-        ))
+        self.unmatched.among(local).map(Reason::ShardUnconfirmed)
     }
 }
 

@@ -31,8 +31,9 @@
 //! | `replica` | the replica loop and the applier; snapshots; the comparison of replicas, and their repair |
 //! | `data_dir` | the owner of the data directory, its marks, and forcing a new cluster |
 //! | `log_store`, `status` | the Raft logs of all shards, and the log writer; the status for monitoring |
-//! | `disk_space`, `failure`, `findings`, `forwarder`, `settings` | the state that the parts above share |
-//! | `error`, `files`, `membership`, `observe`, `pace`, `result`, `shard`, `waiter` | basic types and functions |
+//! | `disk_space`, `findings`, `forwarder`, `settings` | the state that the parts above share |
+//! | `failure`, `observe` | the end of the service; the events for an observer |
+//! | `error`, `files`, `membership`, `pace`, `result`, `shard`, `waiter` | basic types and functions |
 //!
 //! # The node and its groups
 //!
@@ -141,7 +142,7 @@ pub use data_dir::{
 };
 pub use disk_space::SpaceStatus;
 pub use error::RequestError;
-pub use failure::Failure;
+pub use failure::{Failure, FailureCause, FailureReason};
 pub use files::LOG_DIR;
 #[doc(hidden)]
 pub use findings::describe_dispute;

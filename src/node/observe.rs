@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use crate::{
     machine::{EntryOutcome, Machine},
+    node::FailureReason,
     raft::{Entry, HardState, Membership, Message},
     types::{Index, LogPosition, NodeId, ShardId, Term},
 };
@@ -43,7 +44,7 @@ pub trait Observer: Send + Sync + 'static {
 
     /// Records that this node is about to start its replica of a data shard again, to repair it for this finding.
     #[doc(hidden)]
-    fn repairs_replica(&self, _: ShardId, _reason: &str) {}
+    fn repairs_replica(&self, _: ShardId, _: &FailureReason) {}
 
     /// Records whether the log of a replica is marked as incomplete: after [`Event::Restored`], and after each
     /// [`Event::Persisted`] that changes the mark.

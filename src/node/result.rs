@@ -57,7 +57,7 @@ impl From<LeaderResult> for LeaseResult {
             LeaderResult::Lease(time) => LeaseResult::Lease(time),
             LeaderResult::Leases(ids) => LeaseResult::All(ids),
             LeaderResult::NotDone(reason) | LeaderResult::Unknown(reason) => {
-                LeaseResult::Retry(reason)
+                LeaseResult::Retry(reason.to_string())
             }
             // The leader has recorded that the lease has all of its time again, and can now renew it.
             LeaderResult::Applied { .. } => LeaseResult::Retry("the lease was reset".to_owned()),
@@ -72,8 +72,8 @@ impl From<LeaderResult> for WriteResult {
     fn from(result: LeaderResult) -> Self {
         match result {
             LeaderResult::Applied { at, outcome } => WriteResult::Done { at, outcome },
-            LeaderResult::NotDone(reason) => WriteResult::NotDone(reason),
-            LeaderResult::Unknown(reason) => WriteResult::Unknown(reason),
+            LeaderResult::NotDone(reason) => WriteResult::NotDone(reason.to_string()),
+            LeaderResult::Unknown(reason) => WriteResult::Unknown(reason.to_string()),
             LeaderResult::NoSpace => WriteResult::NoSpace,
             LeaderResult::Transferring(_)
             | LeaderResult::Rejected(_)
@@ -91,8 +91,8 @@ impl From<LeaderResult> for AdminResult {
             LeaderResult::Applied { at, .. } => AdminResult::Done(at),
             LeaderResult::Transferring(to) => AdminResult::Transferring(to),
             LeaderResult::Rejected(error) => AdminResult::Rejected(error),
-            LeaderResult::NotDone(reason) => AdminResult::NotDone(reason),
-            LeaderResult::Unknown(reason) => AdminResult::Unknown(reason),
+            LeaderResult::NotDone(reason) => AdminResult::NotDone(reason.to_string()),
+            LeaderResult::Unknown(reason) => AdminResult::Unknown(reason.to_string()),
             LeaderResult::NoSpace => AdminResult::NotDone("the disks are nearly full".to_owned()),
             LeaderResult::Lease(_) | LeaderResult::Leases(_) => {
                 AdminResult::Unknown("received the reply to another kind of request".to_owned())

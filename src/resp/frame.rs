@@ -5,6 +5,7 @@ use std::fmt::Display;
 use bytes::Bytes;
 
 use crate::{
+    gateway::GatewayError,
     machine::{AuthError, Refusal},
     node::RequestError,
 };
@@ -136,20 +137,30 @@ impl From<AuthError> for RespFrame {
 }
 
 impl From<RequestError> for RespFrame {
-    fn from(failure: RequestError) -> Self {
+    fn from(error: RequestError) -> Self {
+        GatewayError::from(error).into()
+    }
+}
+
+impl From<GatewayError> for RespFrame {
+    fn from(failure: GatewayError) -> Self {
+        let unknown = |reason: &dyn std::fmt::Display| {
+            coded(format_args!(
+                "UNKNOWN the command may or may not take effect, so read before you repeat it: {reason}"
+            ))
+        };
         match failure {
-            RequestError::Refused(Refusal::Auth(refusal)) => refusal.into(),
-            RequestError::NoSpace | RequestError::Refused(Refusal::NoSpace) => coded(
+            GatewayError::Refused(Refusal::Auth(refusal)) => refusal.into(),
+            GatewayError::NoSpace | GatewayError::Refused(Refusal::NoSpace) => coded(
                 "OOM command not allowed while the disks are nearly full or their alarm is raised: delete keys, or add space",
             ),
-            RequestError::Unknown(reason) | RequestError::Failed(reason) => coded(format_args!(
-                "UNKNOWN the command may or may not take effect, so read before you repeat it: {reason}"
-            )),
-            RequestError::Unavailable(reason) => {
+            GatewayError::Unknown(reason) => unknown(&reason),
+            GatewayError::Failed(text) => unknown(&text),
+            GatewayError::Unavailable(reason) => {
                 coded(format_args!("TRYAGAIN the command had no effect: {reason}"))
             }
             // No command names a revision, so this one was chosen for it and then compacted.
-            RequestError::Refused(refusal @ Refusal::BadRevision { .. }) => coded(format_args!(
+            GatewayError::Refused(refusal @ Refusal::BadRevision { .. }) => coded(format_args!(
                 "TRYAGAIN the command had no effect: {refusal}"
             )),
             other => error(other),

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use crate::{
     env::{Clock, rare},
     frame::{Fallible, RespFrame, error},
-    node::RequestError,
+    gateway::GatewayError,
     threads::KillSwitch,
 };
 
@@ -76,8 +76,8 @@ pub(crate) fn quick_work() -> u64 {
 }
 
 /// Returns the error of a command that its deadline has ended.
-pub(crate) fn too_slow() -> RequestError {
-    RequestError::Unavailable("it did not end within `resp.timeout_ms`".to_owned())
+pub(crate) fn too_slow() -> GatewayError {
+    GatewayError::Unavailable("it did not end within `resp.timeout_ms`".into())
 }
 
 /// Returns the reply to a script that was killed.

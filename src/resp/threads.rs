@@ -16,9 +16,8 @@ use parking_lot::Mutex;
 use crate::{
     RespServer,
     env::task::{Semaphore, oneshot, timeout},
-    gateway::RequestContext,
+    gateway::{GatewayError, RequestContext},
     meter::too_slow,
-    node::RequestError,
 };
 
 /// The most threads of a lane, and of one user in it.
@@ -114,7 +113,7 @@ impl RespServer {
         lane: ThreadLane,
         context: &RequestContext,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, RequestError> {
+    ) -> Result<T, GatewayError> {
         let share = self.threads.share(lane, context.caller.name());
         let all = self.threads.lanes[lane as usize].clone();
         let run = async {

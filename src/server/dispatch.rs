@@ -15,7 +15,6 @@ use hyper::{HeaderMap, Request, Response};
 use tonic::{Status, body::Body, codegen::Service, service::Routes};
 
 use self::kv_calls::KvMethod;
-pub(super) use self::long_requests::LongRequests;
 use super::{
     connections::{Handler, PendingResponse, RequestBody, is_grpc},
     http::{asked_timeout, error::HttpError},
@@ -29,8 +28,10 @@ use crate::{
         offload::Offload,
     },
     env::task::{Semaphore, timeout},
-    node::RequestError,
+    gateway::GatewayError,
 };
+
+pub(super) use self::long_requests::LongRequests;
 
 /// The beginning of the paths whose requests open a connection to another member.
 const REPORTS_PATH: &str = "/v1/members/";
@@ -99,7 +100,7 @@ impl GrpcServices {
 }
 
 /// Returns the response to a call that was ended before its deadline.
-fn ended_early(error: RequestError) -> Response<Body> {
+fn ended_early(error: GatewayError) -> Response<Body> {
     errors::of_request(error).into_http()
 }
 
@@ -121,7 +122,7 @@ impl ClientHandler {
         Box::pin(async move {
             let Ok(_socket) = timeout(REPORT_WAIT, sockets.acquire_owned()).await else {
                 let error = "too many reports are being requested: try again";
-                let error = HttpError::from(RequestError::Unavailable(error.to_owned()));
+                let error = HttpError::from(GatewayError::Unavailable(error.into()));
                 return error.into_response().map(Body::new);
             };
             http.call(request).await
@@ -157,7 +158,7 @@ impl Handler for ClientHandler {
         })
     }
 
-    fn refusal(&self, headers: &HeaderMap, error: RequestError) -> Status {
+    fn refusal(&self, headers: &HeaderMap, error: GatewayError) -> Status {
         refusal_of_call(&self.grpc.rules.gateway, headers, error)
     }
 }

@@ -12,8 +12,8 @@ use crate::{
         grpc::errors,
     },
     cluster::{AdminError, AdminErrorKind},
+    gateway::GatewayError,
     machine::{Refusal, decode_outcome},
-    node::RequestError,
 };
 
 /// Returns a refusal of every kind, and every error about users, by their numbers in the encoding of outcomes.
@@ -29,7 +29,7 @@ fn refusals() -> Vec<Refusal> {
 }
 
 /// Returns errors of every kind, each with true if the request may have had an effect.
-fn errors() -> Vec<(RequestError, bool)> {
+fn errors() -> Vec<(GatewayError, bool)> {
     use AdminErrorKind::*;
     let text = String::new;
     let admin = [
@@ -43,26 +43,26 @@ fn errors() -> Vec<(RequestError, bool)> {
         Denied,
     ];
     let all = [
-        RequestError::Invalid(text()),
-        RequestError::Unavailable(text()),
-        RequestError::NoSpace,
-        RequestError::TooLarge(text()),
-        RequestError::Unknown(text()),
-        RequestError::Failed(text()),
+        GatewayError::Invalid(text().into()),
+        GatewayError::Unavailable(text().into()),
+        GatewayError::NoSpace,
+        GatewayError::TooLarge(text()),
+        GatewayError::Unknown(text().into()),
+        GatewayError::Failed(text()),
     ];
     let all = all
         .into_iter()
         .chain(admin.map(|kind| AdminError::new(kind, "").into()));
-    let may_be_done = |error: &RequestError| {
+    let may_be_done = |error: &GatewayError| {
         use Refusal::{ReplyNotKept, SessionExpired, StaleRequest};
         matches!(
             error,
-            RequestError::Unknown(_)
-                | RequestError::Failed(_)
-                | RequestError::Refused(StaleRequest(_) | SessionExpired(_) | ReplyNotKept { .. })
+            GatewayError::Unknown(_)
+                | GatewayError::Failed(_)
+                | GatewayError::Refused(StaleRequest(_) | SessionExpired(_) | ReplyNotKept { .. })
         )
     };
-    let all = all.chain(refusals().into_iter().map(RequestError::Refused));
+    let all = all.chain(refusals().into_iter().map(GatewayError::Refused));
     all.map(|error| (error.clone(), may_be_done(&error)))
         .collect()
 }

@@ -37,7 +37,7 @@ use crate::{
         settings::{SecurityOptions, Settings},
     },
     machine,
-    node::Failure,
+    node::{Failure, FailureReason},
     peers::{PeerTraffic, PeerTransport},
     types::NodeId,
 };
@@ -247,7 +247,7 @@ impl Platform for OsPlatform {
         }
     }
 
-    async fn renew(&mut self, settings: &Settings, _: &str) -> Result<(), StartError> {
+    async fn renew(&mut self, settings: &Settings, _: &FailureReason) -> Result<(), StartError> {
         let former = self.serving.borrow().as_ref().map(|it| it.addresses.first);
         let bound = former.and_then(Listeners::bind_again);
         let prepared = OsPlatform::prepare(settings, bound, take(&mut self.optional)).await?;

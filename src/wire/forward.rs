@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::{
-    cluster::{AdminCommand, AdminError},
+    cluster::{AdminCommand, AdminError, Reason},
     machine::{AuthenticatedUser, Outcome},
     types::{LogPosition, NodeId, Term},
 };
@@ -83,9 +83,9 @@ pub enum LeaderResult {
     /// An administrative command was rejected. Another leader would reject it as well.
     Rejected(AdminError),
     /// The request did not take effect and never will, for this reason.
-    NotDone(String),
+    NotDone(Reason),
     /// The request may take effect, now or later, or never, for this reason.
-    Unknown(String),
+    Unknown(Reason),
     /// The request did not take effect and never will, because the disks of the cluster are nearly full.
     NoSpace,
     /// The times of the lease; `None` if it does not exist or has ended.

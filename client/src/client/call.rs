@@ -8,7 +8,7 @@ use super::{
     Client, ClientError,
     dial::was_not_sent,
     error::{Fate, fate, reason},
-    login::TOKEN,
+    login::{TOKEN, is_denial},
 };
 use crate::{
     env::task::timeout,
@@ -202,7 +202,7 @@ impl Client {
     }
 
     async fn attempt<T, F, Fut>(
-        &self,
+        &mut self,
         within: Duration,
         identity: Option<WriteIdentity>,
         send: &F,
@@ -211,6 +211,7 @@ impl Client {
         F: Fn(Channel, AttemptMetadata) -> Fut,
         Fut: Future<Output = Result<Response<T>, Status>>,
     {
+        self.was_denied = false;
         let began_us = self.clock.now_us();
         let connected = self.connections.connect(self.endpoint, within).await;
         let (number, channel) = connected.map_err(|reason| AttemptError {
@@ -229,6 +230,7 @@ impl Client {
             send(channel, metadata).await
         };
         let response = timeout(within, sent).await;
+        self.was_denied = matches!(&response, Ok(Err(status)) if is_denial(status));
         let error = match response {
             Ok(Ok(response)) => return Ok(response.into_inner()),
             Ok(Err(status)) if self.connections.has_expired(&status) => AttemptError {

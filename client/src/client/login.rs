@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use sisyphus_env::task::boxed;
 use tonic::{Code, Request, Status, metadata::AsciiMetadataValue, transport::Channel};
 
-use super::Connections;
+use super::{Client, Connections};
 use crate::rpc::proto::etcdserverpb::{AuthenticateRequest, auth_client::AuthClient};
 
 /// The metadata with the token, as in etcd.
@@ -111,11 +111,28 @@ impl Connections {
 
     /// Discards the token if the error shows that another one is needed. Returns true in that case.
     pub(super) fn has_expired(&self, status: &Status) -> bool {
-        let is_missing = status.message().ends_with("user name is empty");
-        let has_expired = status.code() == Code::Unauthenticated || is_missing;
+        let has_expired = status.code() == Code::Unauthenticated || lacks_user(status);
         if has_expired {
             *self.shared_token().0.lock() = TokenState::Missing;
         }
         has_expired && self.login().is_some()
     }
+}
+
+impl Client {
+    /// Returns true if the last call has ended with a refusal for the lack of a user, or of a permission.
+    #[doc(hidden)]
+    pub fn was_denied(&self) -> bool {
+        self.was_denied
+    }
+}
+
+/// Returns true if a request needs a user, or another one.
+pub(super) fn is_denial(status: &Status) -> bool {
+    status.code() == Code::PermissionDenied || lacks_user(status)
+}
+
+/// Returns true if a request needs a user. etcd's protocol has a fixed message for that, and no code.
+fn lacks_user(status: &Status) -> bool {
+    status.message().ends_with("user name is empty")
 }

@@ -80,6 +80,8 @@ pub struct Client {
     timeout: Duration,
     clock: Clock,
     session: ClientSession,
+    /// True if the last attempt was refused for the lack of a user, or of a permission.
+    was_denied: bool,
 }
 
 impl Client {
@@ -93,6 +95,7 @@ impl Client {
             timeout,
             clock,
             session: ClientSession::new(rng),
+            was_denied: false,
         }
     }
 

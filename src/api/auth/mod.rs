@@ -25,15 +25,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-#[cfg(not(feature = "simulated"))]
-pub use self::common_name::common_name;
-pub use self::{passwords::Passwords, tokens::Tokens};
 use crate::{
     env::task::timeout,
-    gateway::{Gateway, RequestContext, admission::AdmittedRequest},
+    gateway::{Gateway, GatewayError, RequestContext, admission::AdmittedRequest},
     machine::{AuthChange, AuthError, AuthStore, AuthenticatedUser, Caller},
     node::RequestError,
 };
+
+#[cfg(not(feature = "simulated"))]
+pub use self::common_name::common_name;
+pub use self::{passwords::Passwords, tokens::Tokens};
 
 /// The user that a verified client certificate names.
 #[derive(Clone, Debug)]
@@ -170,8 +171,8 @@ impl Authenticator {
         if settings.auth.secret().is_empty() {
             // The users were imported or restored.
             let context = context.clone().for_caller(Caller::Cluster);
-            let renewed = self.gateway.change_users(self.enable(), &context).await;
-            renewed?;
+            let renewed = self.gateway.change_auth(self.enable(), &context).await;
+            renewed.map_err(GatewayError::released)?;
             settings = self.gateway.latest_settings(&context).await?;
         }
         let token = self.tokens.issue(&settings.auth, user);

@@ -59,7 +59,7 @@ impl AuthService {
         change: AuthChange,
     ) -> Result<Option<ResponseHeader>, Status> {
         let text = change.to_string();
-        let changed = self.frontend.gateway.change_users(change, context).await;
+        let changed = self.frontend.gateway.change_auth(change, context).await;
         let changed = changed.map_err(errors::of_request)?;
         tracing::info!(target: "audit", user = context.caller.name(), "{text}");
         let header = self.frontend.header(changed.reply.revision, changed.term);

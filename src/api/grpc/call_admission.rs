@@ -9,10 +9,9 @@ use crate::{
         auth::{CommonName, Credentials},
     },
     gateway::{
-        Gateway,
+        Gateway, GatewayError,
         admission::{AdmittedRequest, WorkClass},
     },
-    node::RequestError,
 };
 
 /// Admits a call to `path` as a stream if it lasts as long as its client wants. Errors: its connection has its share of those.
@@ -37,7 +36,7 @@ pub fn admit_lasting_call(
 
 /// Returns the status of a call that is not admitted. Calls pile up on a node without a leader. A client that requires one learns
 /// that cause, so that it turns to another node.
-pub fn refusal_of_call(gateway: &Gateway, headers: &HeaderMap, error: RequestError) -> Status {
+pub fn refusal_of_call(gateway: &Gateway, headers: &HeaderMap, error: GatewayError) -> Status {
     match requires_leader_in(headers) && gateway.is_system_leader_absent() {
         true => errors::no_leader(),
         false => errors::of_request(error),

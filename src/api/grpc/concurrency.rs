@@ -51,7 +51,7 @@ impl ConcurrencyService {
         select! {
             biased;
             status = self.frontend.interruption(metadata, true, self.stopping.clone()) => Err(status),
-            turn = self.frontend.gateway.await_turn(name, lease, value, caller) => turn.map_err(errors::of_request),
+            turn = self.frontend.gateway.wait_for_turn(name, lease, value, caller) => turn.map_err(errors::of_request),
             // A client that has lost its connection cannot cancel the call.
             () = sleep(patience.unwrap_or_default()), if patience.is_some() => {
                 Err(Status::deadline_exceeded("context deadline exceeded"))
@@ -77,7 +77,7 @@ impl ConcurrencyService {
             success: vec![op],
             ..Txn::default()
         };
-        let written = self.frontend.gateway.write(txn, context).await;
+        let written = self.frontend.gateway.transact(txn, context).await;
         let written = written.map_err(errors::of_request)?;
         match written.reply.succeeded {
             true => Ok(self
@@ -106,7 +106,7 @@ impl ConcurrencyService {
         let mut last = None;
         loop {
             let context = self.frontend.step_context(&caller);
-            let (head, revision) = match gateway.queue_head(&name, &context).await {
+            let (head, revision) = match gateway.head_of_queue(&name, &context).await {
                 Ok(found) => found,
                 Err(error) => {
                     let _ = responses.send(Err(errors::of_request(error))).await;
@@ -153,7 +153,7 @@ impl Lock for ConcurrencyService {
     ) -> Result<Response<UnlockResponse>, Status> {
         let context = self.frontend.admit("Lock/Unlock", &request).await?;
         let txn = Txn::of(Op::delete(KeyRange::single(request.into_inner().key)));
-        let written = self.frontend.gateway.write(txn, &context).await;
+        let written = self.frontend.gateway.transact(txn, &context).await;
         let written = written.map_err(errors::of_request)?;
         Ok(Response::new(UnlockResponse {
             header: self.header(written.reply.revision),
@@ -210,7 +210,7 @@ impl Election for ConcurrencyService {
     ) -> Result<Response<LeaderResponse>, Status> {
         let context = self.frontend.admit("Election/Leader", &request).await?;
         let name = request.into_inner().name;
-        let head = self.frontend.gateway.queue_head(&name, &context).await;
+        let head = self.frontend.gateway.head_of_queue(&name, &context).await;
         match head.map_err(errors::of_request)? {
             (Some(head), revision) => Ok(Response::new(LeaderResponse {
                 header: self.header(revision),
@@ -228,7 +228,7 @@ impl Election for ConcurrencyService {
     ) -> Result<Response<Self::ObserveStream>, Status> {
         let context = self.frontend.admit("Election/Observe", &request).await?;
         // A call that cannot read the election fails before its stream begins.
-        let head = (self.frontend.gateway).queue_head(&request.get_ref().name, &context);
+        let head = (self.frontend.gateway).head_of_queue(&request.get_ref().name, &context);
         (self.frontend)
             .begin_stream(request.metadata(), self.stopping.clone(), head)
             .await?;

@@ -13,33 +13,33 @@ use crate::{
         etcd::{InvalidRequest, TOO_MANY_REQUESTS, not_done, with_reason},
         request::expired_session_help,
     },
-    cluster::{AdminError, AdminErrorKind},
-    gateway::{admission::overload_in, exceeds_value_limit},
+    cluster::{AdminError, AdminErrorKind, Reason},
+    gateway::GatewayError,
     machine::{AuthError, Refusal},
-    node::RequestError,
 };
 
 /// Converts an error of the gateway.
-pub fn of_request(error: RequestError) -> Status {
-    match error {
-        RequestError::Invalid(reason) if exceeds_value_limit(&reason) => {
-            with_reason(invalid("request is too large"), &reason)
+pub fn of_request(error: impl Into<GatewayError>) -> Status {
+    match error.into() {
+        GatewayError::Invalid(Reason::ValueLimit(text)) => {
+            with_reason(invalid("request is too large"), &text)
         }
-        RequestError::Invalid(reason) => invalid(&reason),
-        RequestError::Refused(refusal) => of_refusal(&refusal),
-        RequestError::Admin(error) => not_done(of_admin(&error)),
-        RequestError::Unavailable(reason) => not_done(match overload_in(&reason) {
-            Some(reason) => with_reason(Status::resource_exhausted(TOO_MANY_REQUESTS), reason),
-            None => timed_out("", &reason),
-        }),
-        RequestError::TooLarge(reason) => {
+        GatewayError::Invalid(reason) => invalid(&reason.to_string()),
+        GatewayError::Refused(refusal) => of_refusal(&refusal),
+        GatewayError::Admin(error) => not_done(of_admin(&error)),
+        GatewayError::Unavailable(Reason::Overload(text)) => not_done(with_reason(
+            Status::resource_exhausted(TOO_MANY_REQUESTS),
+            &text,
+        )),
+        GatewayError::Unavailable(reason) => not_done(timed_out("", &reason)),
+        GatewayError::TooLarge(reason) => {
             not_done(Status::resource_exhausted(format!("etcdserver: {reason}")))
         }
-        RequestError::NoSpace => {
+        error @ GatewayError::NoSpace => {
             not_done(Status::resource_exhausted(format!("etcdserver: {error}")))
         }
-        RequestError::Unknown(reason) => timed_out("the outcome is unknown: ", &reason),
-        RequestError::Failed(reason) => Status::internal(format!(
+        GatewayError::Unknown(reason) => timed_out("the outcome is unknown: ", &reason),
+        GatewayError::Failed(reason) => Status::internal(format!(
             "etcdserver: this node has failed, use another one; the outcome of the request is unknown: {reason}"
         )),
     }
@@ -47,12 +47,12 @@ pub fn of_request(error: RequestError) -> Status {
 
 /// Returns the status that etcd's clients know for a request that no quorum has executed in time. They show no metadata, so a
 /// reason that names a data shard follows the message.
-fn timed_out(outcome: &str, reason: &str) -> Status {
+fn timed_out(outcome: &str, reason: &Reason) -> Status {
     let message = "etcdserver: request timed out";
-    let text = [outcome, reason].concat();
-    let status = Status::unavailable(match reason.strip_prefix("shard ") {
-        Some(rest) if !rest.starts_with('0') => format!("{message}: {text}"),
-        _ => message.to_owned(),
+    let text = format!("{outcome}{reason}");
+    let status = Status::unavailable(match reason.names_data_shard() {
+        true => format!("{message}: {text}"),
+        false => message.to_owned(),
     });
     with_reason(status, &text)
 }
@@ -77,9 +77,9 @@ pub fn of_invalid_request(error: InvalidRequest) -> Status {
 pub(super) fn of_applied_request(error: InvalidRequest) -> Status {
     match error {
         InvalidRequest::ReusedIdentity => of_invalid_request(error),
-        _ => of_request(RequestError::Unknown(format!(
-            "the request was applied, but {error}"
-        ))),
+        _ => of_request(GatewayError::Unknown(
+            format!("the request was applied, but {error}").into(),
+        )),
     }
 }
 
@@ -191,10 +191,10 @@ mod tests {
     use super::*;
     use crate::{
         api::etcd::{is_not_done, reason_of},
-        types::RequestId,
+        types::{RequestId, ShardId},
     };
 
-    fn bad_revision(asked: u64) -> RequestError {
+    fn bad_revision(asked: u64) -> GatewayError {
         Refusal::BadRevision {
             asked,
             compacted: 5,
@@ -217,7 +217,7 @@ mod tests {
                 "etcdserver: too many operations in txn request",
             ),
             (
-                of_request(Refusal::LeaseNotFound(7).into()),
+                of_request(Refusal::LeaseNotFound(7)),
                 Code::NotFound,
                 "etcdserver: requested lease not found",
             ),
@@ -232,22 +232,22 @@ mod tests {
                 "etcdserver: mvcc: required revision is a future revision",
             ),
             (
-                of_request(Refusal::DuplicateKey("k".into()).into()),
+                of_request(Refusal::DuplicateKey("k".into())),
                 Code::InvalidArgument,
                 "etcdserver: duplicate key given in txn request",
             ),
             (
-                of_request(RequestError::Unavailable("there is no leader".into())),
+                of_request(GatewayError::Unavailable("there is no leader".into())),
                 Code::Unavailable,
                 "etcdserver: request timed out",
             ),
             (
-                of_request(Refusal::from(AuthError::PermissionDenied).into()),
+                of_request(Refusal::from(AuthError::PermissionDenied)),
                 Code::PermissionDenied,
                 "etcdserver: permission denied",
             ),
             (
-                of_request(RequestError::NoSpace),
+                of_request(GatewayError::NoSpace),
                 Code::ResourceExhausted,
                 "etcdserver: mvcc: database space exceeded",
             ),
@@ -266,27 +266,30 @@ mod tests {
         let large = "9 bytes in the value exceed the maximum of 8 (`limits.value_bytes_max`)";
         let cases = [
             (
-                RequestError::Unavailable(behind.into()),
+                GatewayError::Unavailable(Reason::ShardBehind(ShardId(2))),
                 format!("{timed_out}: {behind}"),
                 behind,
             ),
             (
-                RequestError::Unknown("shard 12: no response within the deadline".into()),
+                GatewayError::Unknown(Reason::InShard(
+                    ShardId(12),
+                    Box::new("no response within the deadline".into()),
+                )),
                 format!("{timed_out}: {late}"),
                 late,
             ),
             (
-                RequestError::Unavailable("shard 0 has the leases".into()),
+                GatewayError::Unavailable(Reason::ShardUnavailable(ShardId(0))),
                 timed_out.to_owned(),
-                "shard 0 has the leases",
+                "shard 0 is unavailable",
             ),
             (
-                RequestError::Unavailable("too many requests: no memory".into()),
+                GatewayError::Unavailable(Reason::Overload("no memory".into())),
                 "etcdserver: too many requests".to_owned(),
                 "no memory",
             ),
             (
-                RequestError::Invalid(large.into()),
+                GatewayError::Invalid(Reason::ValueLimit(large.into())),
                 "etcdserver: request is too large".to_owned(),
                 large,
             ),
@@ -306,7 +309,7 @@ mod tests {
             client: 1,
             sequence: 1,
         };
-        let status = of_request(Refusal::SessionExpired(id).into());
+        let status = of_request(Refusal::SessionExpired(id));
         assert_eq!(status.code(), tonic::Code::FailedPrecondition);
         for part in ["forgotten", "sisyphus-session-start", "raftIndex"] {
             assert!(status.message().contains(part), "{status}");
@@ -320,8 +323,8 @@ mod tests {
             sequence: 2,
         };
         for error in [
-            RequestError::Unknown("the leader was lost".into()),
-            RequestError::Failed("the disk is gone".into()),
+            GatewayError::Unknown("the leader was lost".into()),
+            GatewayError::Failed("the disk is gone".into()),
             Refusal::StaleRequest(id).into(),
             Refusal::SessionExpired(id).into(),
         ] {

@@ -5,7 +5,7 @@ use tonic::{Status, metadata::MetadataMap};
 use super::{Frontend, errors, frontend::requires_leader, watch_session::stopped};
 use crate::{
     env::task::{select, watch},
-    node::RequestError,
+    gateway::GatewayError,
 };
 
 impl Frontend {
@@ -28,14 +28,14 @@ impl Frontend {
     }
 
     /// Waits for the step with which a stream begins. Errors: it fails, or the call is [interrupted](Self::interruption).
-    pub(super) fn begin_stream<T, F>(
+    pub(super) fn begin_stream<T, E: Into<GatewayError>, F>(
         &self,
         metadata: &MetadataMap,
         stopping: watch::Receiver<bool>,
         step: F,
-    ) -> impl Future<Output = Result<T, Status>> + use<T, F>
+    ) -> impl Future<Output = Result<T, Status>> + use<T, E, F>
     where
-        F: Future<Output = Result<T, RequestError>>,
+        F: Future<Output = Result<T, E>>,
     {
         let interruption = self.interruption(metadata, false, stopping);
         async move {

@@ -9,17 +9,16 @@ use super::{
     frontend::{add_staleness, header, min_revision},
 };
 use crate::{
-    api::{
-        etcd,
-        etcd::{EncodedKeys, HeaderFields, InvalidRequest, RangeRead, SKIP_COUNT},
-    },
+    api::etcd::{self, EncodedKeys, HeaderFields, InvalidRequest, RangeRead, SKIP_COUNT},
     env::{
         rare,
         task::{Sender, channel, yield_now},
     },
-    gateway::{Consistency, RangePages, RequestContext, WriteReply, admission::AdmittedRequest},
+    gateway::{
+        Consistency, GatewayError, RangePages, RequestContext, WriteReply,
+        admission::AdmittedRequest,
+    },
     machine::{RangeEnd, Txn},
-    node::RequestError,
     proto::etcdserverpb::{
         CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
         PutResponse, RangeRequest, RangeResponse, RangeStreamResponse, TxnRequest, TxnResponse,
@@ -55,7 +54,7 @@ impl KvService {
         let identity = self.frontend.identity(request.metadata())?;
         let context = self.frontend.admit(method, request).await?;
         let context = context.identified_by(identity);
-        let written = self.frontend.gateway.write(txn, &context).await;
+        let written = self.frontend.gateway.transact(txn, &context).await;
         let written = written.map_err(errors::of_request)?;
         let header = self.frontend.header(written.reply.revision, written.term);
         Ok((header, written))
@@ -77,7 +76,7 @@ impl KvService {
             let memory: Option<&Arc<dyn ResponseMemory>> = extensions.get();
             async move {
                 match memory {
-                    _ if bytes > LIST_BYTES_MAX => Err(RequestError::TooLarge(format!(
+                    _ if bytes > LIST_BYTES_MAX => Err(GatewayError::TooLarge(format!(
                         "a response cannot have more than {LIST_BYTES_MAX} bytes: read the range in pages, with `limit`"
                     ))),
                     Some(memory) => memory.grow_list(bytes).await,
@@ -108,7 +107,7 @@ impl KvService {
             }
             // Clients that skip the count read page by page, and a single key is one page.
             None if skip_count || read.query.keys.end == RangeEnd::Single => {
-                gateway.read(read.query, consistency, &context).await
+                gateway.query(read.query, consistency, &context).await
             }
             None => {
                 let join = |kvs| first_keys.add(kvs);
@@ -140,7 +139,7 @@ impl KvService {
         while !pages.is_complete() {
             let mut context = self.frontend.step_context(&call.caller);
             context.deadline_us = context.deadline_us.max(call.deadline_us);
-            let page = self.frontend.gateway.next_page(&mut pages, &context).await;
+            let page = self.frontend.gateway.query_page(&mut pages, &context).await;
             let part = page.map_err(errors::of_request).and_then(|reply| {
                 // The store may change meanwhile, but all pages show it as it was at the first one.
                 let (count, revision) = *first.get_or_insert((reply.page.count, reply.revision));
@@ -252,7 +251,7 @@ impl Kv for KvService {
         let CompactionRequest { revision, physical } = request.into_inner();
         let revision = etcd::or_zero(revision);
         let gateway = &self.frontend.gateway;
-        let compacted = Box::pin(gateway.compact(revision, physical, &context)).await;
+        let compacted = Box::pin(gateway.compact_history(revision, physical, &context)).await;
         let compacted = compacted.map_err(errors::of_request)?;
         let header = self
             .frontend

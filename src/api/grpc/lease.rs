@@ -51,7 +51,7 @@ impl LeaseService {
     async fn renew(&self, id: i64, credentials: &Credentials) -> Renewal {
         let context = self.frontend.message_context(credentials).await;
         let context = context.map_err(errors::of_auth)?;
-        let renewed = self.frontend.gateway.keep_alive(id, &context).await;
+        let renewed = self.frontend.gateway.lease_keep_alive(id, &context).await;
         let renewed = renewed.map_err(errors::of_request)?;
         Ok(LeaseKeepAliveResponse {
             header: self.frontend.local_header().encode(),
@@ -75,7 +75,7 @@ impl Lease for LeaseService {
             let status = Status::out_of_range("etcdserver: too large lease TTL");
             return Err(not_done(status));
         }
-        let granted = self.frontend.gateway.grant_lease(id, ttl_s, &context).await;
+        let granted = self.frontend.gateway.lease_grant(id, ttl_s, &context).await;
         let (id, ttl_s, written) = granted.map_err(errors::of_request)?;
         let header = self.frontend.header(written.reply.revision, written.term);
         Ok(Response::new(LeaseGrantResponse {
@@ -92,7 +92,7 @@ impl Lease for LeaseService {
     ) -> Result<Response<LeaseRevokeResponse>, Status> {
         let context = self.frontend.admit("Lease/LeaseRevoke", &request).await?;
         let id = request.into_inner().id;
-        let revoked = self.frontend.gateway.revoke_lease(id, &context).await;
+        let revoked = self.frontend.gateway.lease_revoke(id, &context).await;
         let written = revoked.map_err(errors::of_request)?;
         let header = self.frontend.header(written.reply.revision, written.term);
         Ok(Response::new(LeaseRevokeResponse {
@@ -166,10 +166,10 @@ impl Lease for LeaseService {
             .await?;
         let LeaseTimeToLiveRequest { id, keys } = request.into_inner();
         let gateway = &self.frontend.gateway;
-        let time = gateway.lease_time(id, &context).await;
+        let time = gateway.lease_time_to_live(id, &context).await;
         let time = time.map_err(errors::of_request)?;
         let keys = match keys && time.is_some() {
-            true => gateway.lease_keys(id, Access::Read, &context).await,
+            true => gateway.attached_keys(id, Access::Read, &context).await,
             false => Ok(Vec::new()),
         };
         Ok(Response::new(LeaseTimeToLiveResponse {
@@ -186,7 +186,7 @@ impl Lease for LeaseService {
         request: Request<LeaseLeasesRequest>,
     ) -> Result<Response<LeaseLeasesResponse>, Status> {
         let context = self.frontend.admit("Lease/LeaseLeases", &request).await?;
-        let leases = self.frontend.gateway.leases(&context).await;
+        let leases = self.frontend.gateway.lease_ids(&context).await;
         let leases = leases.map_err(errors::of_request)?.into_iter();
         Ok(Response::new(LeaseLeasesResponse {
             header: self.frontend.local_header().encode(),

@@ -76,11 +76,13 @@ impl MaintenanceService {
             }
             AlarmType::Corrupt => (
                 kind,
-                gateway.set_corruption_alarm(member, false, context).await,
+                gateway
+                    .change_corruption_alarm(member, false, context)
+                    .await,
             ),
             AlarmType::None | AlarmType::Nospace => (
                 AlarmType::Nospace,
-                gateway.set_alarm(member, is_active, context).await,
+                gateway.change_space_alarm(member, is_active, context).await,
             ),
         };
         let has_changed = set.map_err(errors::of_request)?.reply.succeeded;
@@ -216,7 +218,7 @@ impl Maintenance for MaintenanceService {
 
     async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
         self.frontend.admit("Maintenance/Hash", &request).await?;
-        let hashed = self.frontend.gateway.key_hash(0).await;
+        let hashed = self.frontend.gateway.hash_keys(0).await;
         let (hash, ..) = hashed.map_err(errors::of_request)?;
         Ok(Response::new(HashResponse {
             header: self.frontend.local_header().encode(),
@@ -230,7 +232,7 @@ impl Maintenance for MaintenanceService {
     ) -> Result<Response<HashKvResponse>, Status> {
         self.frontend.admit("Maintenance/HashKV", &request).await?;
         let revision = u64::try_from(request.get_ref().revision).unwrap_or(0);
-        let hashed = self.frontend.gateway.key_hash(revision).await;
+        let hashed = self.frontend.gateway.hash_keys(revision).await;
         let (hash, revision, compacted) = hashed.map_err(errors::of_request)?;
         Ok(Response::new(HashKvResponse {
             header: self.frontend.local_header().encode(),

@@ -21,11 +21,16 @@ use tonic::Status;
 use self::admission::StreamAdmission;
 use super::{Frontend, ResponseMemory, errors, watch_events::page_bytes};
 use crate::{
-    api::{auth::Credentials, etcd, etcd::WatchRange},
+    api::{
+        auth::Credentials,
+        etcd::{self, WatchRange},
+    },
     env::task::{Receiver, Sender, select, sleep, watch, yield_now},
-    gateway::admission::{AdmittedRequest, Charge},
+    gateway::{
+        GatewayError,
+        admission::{AdmittedRequest, Charge},
+    },
     machine::{AuthError, Caller, KeyRange, QueryError, Reader, Refusal, WatchSet},
-    node::RequestError,
     proto::etcdserverpb::{
         WatchCreateRequest, WatchRequest, WatchResponse, watch_request::RequestUnion,
     },
@@ -369,10 +374,10 @@ impl WatchSession {
     async fn fail(&self, error: QueryError) -> Step {
         let gateway = &self.frontend.gateway;
         let error = gateway.read_error(error, &self.caller).await;
-        self.end_because(error).await
+        self.end_because(error.into()).await
     }
 
-    async fn end_because(&self, error: RequestError) -> Step {
+    async fn end_because(&self, error: GatewayError) -> Step {
         let status = Status::unavailable(format!("etcdserver: {error}"));
         self.end(status).await
     }

@@ -3,9 +3,64 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::{ClusterView, Directory};
-use crate::raft::Membership;
+use crate::{
+    PeerRejection, RejectionKind, former_texts::rejection_kind, raft::Membership, types::NodeId,
+};
 
 impl Directory {
+    /// Records that `by` permanently rejects this node. It counts only if it is a member.
+    pub fn rejected_by(&self, by: NodeId, reason: &str) {
+        self.record_rejection(by, rejection_kind(reason).because(reason.to_owned()));
+    }
+
+    /// Records a rejection of any kind. It counts only if `by` is a member.
+    #[doc(hidden)]
+    pub fn record_rejection(&self, by: NodeId, PeerRejection { kind, reason }: PeerRejection) {
+        if self.shared.view.borrow().member(by).is_none() {
+            return;
+        }
+        let reports = &self.shared.reports;
+        match kind {
+            RejectionKind::Temporary => {}
+            RejectionKind::Dismissed => self.count_dismissal(by, reason),
+            // One member suffices for these: it has heard from both processes, or has left the cluster itself.
+            RejectionKind::SecondProcess => {
+                let report = format!("{by} reports that {reason}");
+                reports.send_modify(|reports| reports.original = Some(report));
+            }
+            RejectionKind::Replaced => reports.send_modify(|it| it.successor = Some(reason)),
+        }
+    }
+
+    fn count_dismissal(&self, by: NodeId, reason: String) {
+        if self.shared.view.borrow().rejections.contains_key(&by) {
+            return;
+        }
+        if let Some(suppressed) = self.shared.warnings.permit() {
+            tracing::warn!(
+                "{by} rejects this node, which continues until a majority of the members does: \
+                 {reason}. Keep the data of this node, because {by} may be the outdated one{suppressed}"
+            );
+        }
+        self.shared.view.send_modify(|view| {
+            view.rejections.insert(by, reason);
+        });
+    }
+
+    /// Records that the member `by` has accepted this node.
+    pub fn accepted_by(&self, by: NodeId) {
+        if self.shared.view.borrow().rejections.contains_key(&by) {
+            self.shared.view.send_modify(|view| {
+                view.rejections.remove(&by);
+            });
+        }
+    }
+
+    /// Returns true if a member permanently rejects this node.
+    pub fn is_rejected(&self) -> bool {
+        !self.shared.view.borrow().rejections.is_empty()
+    }
+
     /// Sets the voters: those of the applied membership, and of the last one in the log.
     #[doc(hidden)]
     pub fn set_voters(&self, memberships: [&Membership; 2]) {
@@ -38,7 +93,7 @@ impl Directory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Members, env::Clock, types::NodeId};
+    use crate::{Members, env::Clock};
 
     #[test]
     fn learners_alone_do_not_dismiss_the_sole_voter() {
@@ -66,5 +121,18 @@ mod tests {
         directory.set_learned(members(&[2, 9]));
         directory.rejected_by(NodeId(9), "gone");
         assert!(directory.dismissal().is_some(), "a later member agrees");
+    }
+
+    #[test]
+    fn a_dismissed_node_reports_every_reason_once() {
+        let view = ClusterView {
+            agreed: Members::nameless((1..=4).map(NodeId)),
+            ..ClusterView::new(7, NodeId(1), 1)
+        };
+        let directory = Directory::new(view, Clock::system());
+        for (by, reason) in [(2, "lost disk"), (3, "lost disk"), (4, "removed")] {
+            directory.rejected_by(NodeId(by), reason);
+        }
+        assert_eq!(directory.dismissal().unwrap(), "lost disk; removed");
     }
 }

@@ -1,6 +1,7 @@
 //! The rules by which peers are accepted.
 
 use super::*;
+use crate::RejectionKind::{Dismissed, Replaced, Temporary};
 
 /// A list of members with the ids 1 to `count`.
 fn members(count: u64) -> Members {
@@ -264,13 +265,13 @@ fn a_sender_that_expects_another_data_directory_is_rejected() {
     assert!(open(None).is_ok() && open(Some(1)).is_ok());
 
     let replaced = open(Some(7)).unwrap_err();
-    assert!(replaced.is_permanent);
+    assert_eq!(replaced.kind, Replaced);
     assert_eq!(reports(&receiver), IdentityReports::default());
     let sender = directory(2, 3);
     sender.rejected_by(NodeId(1), &replaced.reason);
     assert!(reports(&sender).successor.is_some());
 
-    assert!(!open(Some(8)).unwrap_err().is_permanent);
+    assert_eq!(open(Some(8)).unwrap_err().kind, Temporary);
     assert!(reports(&receiver).predecessor.is_some());
 }
 
@@ -302,15 +303,6 @@ fn two_nodes_that_have_each_published_only_their_own_directory_are_strangers() {
 }
 
 #[test]
-fn a_dismissed_node_reports_every_reason_once() {
-    let directory = directory(1, 4);
-    for (by, reason) in [(2, "lost disk"), (3, "lost disk"), (4, "removed")] {
-        directory.rejected_by(NodeId(by), reason);
-    }
-    assert_eq!(directory.dismissal().unwrap(), "lost disk; removed");
-}
-
-#[test]
 fn only_founders_compare_their_configured_members() {
     let mut hello = view(1, 2).hello(NodeId(2));
     hello.founders_digest = 0;
@@ -335,7 +327,8 @@ fn a_member_with_another_data_directory_is_rejected_permanently() {
     receiver.pending.put(published).unwrap();
     let rejected = receiver.check(&hello).unwrap_err();
     let expected = "node 1 of cluster c1 has lost its disk";
-    assert!(rejected.is_permanent && rejected.reason.contains(expected));
+    assert_eq!(rejected.kind, Dismissed);
+    assert!(rejected.reason.contains(expected));
     hello.data_dir_id = 1;
     assert_eq!(receiver.check(&hello), Ok(NodeId(1)));
 }
@@ -351,7 +344,7 @@ fn a_removed_member_is_rejected_permanently_by_nodes_with_a_replicated_list() {
         agreed: members.clone(),
         ..view(2, 0)
     };
-    assert!(!configured.check(&hello(3)).unwrap_err().is_permanent);
+    assert_eq!(configured.check(&hello(3)).unwrap_err().kind, Temporary);
     assert_eq!(
         directory.accept(hello(3)).map(|stream| stream.from()),
         Ok(NodeId(3))

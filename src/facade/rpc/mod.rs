@@ -1,13 +1,16 @@
 //! Messages between processes: their encoding, and the connections between nodes. [`sisyphus_wire`] and [`sisyphus_peers`] document their design.
+//!
+//! The inside may give a message more fields or variants than a release had. `released` keeps the frozen copy of such a type, and
+//! converts it.
 
 mod released;
 
-pub use self::released::{Envelope, PeerBody, decode, encode};
+pub use self::released::{Envelope, ForwardReply, LeaderResult, PeerBody, decode, encode};
 pub use sisyphus_cluster::Directory;
 pub use sisyphus_proto::Buffered;
 pub use sisyphus_wire::{
-    ConvertError, FRAME_BYTES_MAX, Forward, ForwardReply, LeaderRequest, LeaderResult,
-    LeaseRequest, LeaseTime, SnapshotAck, SnapshotChunk, SnapshotOffer, SnapshotWord, StateHash,
+    ConvertError, FRAME_BYTES_MAX, Forward, LeaderRequest, LeaseRequest, LeaseTime, SnapshotAck,
+    SnapshotChunk, SnapshotOffer, SnapshotWord, StateHash,
 };
 
 // The names of release 0.1.

@@ -19,8 +19,8 @@ use super::{
     overloaded,
 };
 use crate::{
+    GatewayError,
     env::{rare, task::Notify},
-    node::RequestError,
 };
 
 /// The memory of a connection without requests, in bytes.
@@ -172,7 +172,7 @@ impl ClientAccount {
     }
 
     /// Counts such a request, and returns its error.
-    pub fn refuse(&self, reason: &str) -> RequestError {
+    pub fn refuse(&self, reason: &str) -> GatewayError {
         self.count_refusal();
         overloaded(reason)
     }
@@ -219,7 +219,7 @@ impl ClientAccount {
         kind: MemoryKind,
         own_bytes: usize,
         class: impl FnOnce() -> WorkClass,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), GatewayError> {
         let node = &self.admission.0;
         let bytes = match kind {
             MemoryKind::Requests => self.request_bytes(),

@@ -46,6 +46,12 @@ use std::{fmt, sync::Arc};
 use self::{
     account::Accounts, allowance::Allowance, load::LoadWindows, reads::LargeReads, turns::Turns,
 };
+use crate::{
+    GatewayError,
+    cluster::Reason,
+    env::{Clock, task::Semaphore},
+};
+
 pub use self::{
     account::{Charge, ClientAccount, HeldBack},
     allowance::WorkClass,
@@ -61,13 +67,6 @@ pub(crate) use self::{
     pool::{FairPool, Grant},
     reads::{is_large, page_bytes, read_for_client, results_bytes},
 };
-use crate::{
-    env::{Clock, task::Semaphore},
-    node::RequestError,
-};
-
-/// The beginning of the reason of a request that is refused because of the load. It is etcd's text.
-const OVERLOAD: &str = "too many requests: ";
 
 /// The admission of the clients of a node. Clones share it.
 #[derive(Clone)]
@@ -117,17 +116,11 @@ impl fmt::Debug for ClientAdmission {
 }
 
 /// Counts that the present request is refused for this reason because of the load, and returns its error.
-pub fn refuse(reason: &str) -> RequestError {
+pub fn refuse(reason: &str) -> GatewayError {
     AdmittedRequest::current().map_or_else(|| overloaded(reason), |it| it.account().refuse(reason))
 }
 
 /// Returns the error of a request that is refused for this reason because of the load.
-pub fn overloaded(reason: &str) -> RequestError {
-    RequestError::Unavailable([OVERLOAD, reason].concat())
-}
-
-/// Returns the reason that an error was [made of](refuse); `None` for any other text. The type of errors is frozen, so it has
-/// no variant for these.
-pub fn overload_in(unavailable: &str) -> Option<&str> {
-    unavailable.strip_prefix(OVERLOAD)
+pub fn overloaded(reason: &str) -> GatewayError {
+    GatewayError::Unavailable(Reason::Overload(reason.to_owned()))
 }

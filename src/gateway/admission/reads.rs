@@ -15,13 +15,12 @@ use super::{
     fair_queue::QueueKind, pool::FairPool,
 };
 use crate::{
-    Gateway, RequestContext,
+    Gateway, GatewayError, RequestContext,
     env::{
         rare,
         task::{sleep, timeout},
     },
     machine::{KeyValue, OpResult, Page, Query},
-    node::RequestError,
 };
 
 /// The number of large reads whose sizes are remembered.
@@ -142,7 +141,7 @@ impl AdmittedRequest {
     }
 
     /// Waits for the memory of a result. Errors: it is not available within this time.
-    async fn reserve(&self, bytes: usize, patience: Duration) -> Result<(), RequestError> {
+    async fn reserve(&self, bytes: usize, patience: Duration) -> Result<(), GatewayError> {
         rare::probe("a read waited for its memory");
         let account = self.account();
         let wait = async {
@@ -173,7 +172,7 @@ impl Gateway {
         &self,
         bytes: usize,
         context: &RequestContext,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), GatewayError> {
         let request = AdmittedRequest::current();
         match request.filter(|it| is_large(bytes) && it.reserves.load(Relaxed)) {
             Some(request) if !request.try_reserve(bytes) => {
@@ -186,13 +185,13 @@ impl Gateway {
 
     /// Executes a read, and reserves the memory of its result, which takes `bytes_of`. It may be executed twice, less often if it has
     /// a `query`. Errors: there is no memory for it by its deadline.
-    pub(crate) async fn read_admitted<T, F: Future<Output = Result<T, RequestError>>>(
+    pub(crate) async fn read_admitted<T, F: Future<Output = Result<T, GatewayError>>>(
         &self,
         query: Option<&Query>,
         context: &RequestContext,
         read: impl Fn() -> F,
         bytes_of: fn(&T) -> usize,
-    ) -> Result<T, RequestError> {
+    ) -> Result<T, GatewayError> {
         let request = AdmittedRequest::current();
         let mut needed = request.as_ref().and_then(|it| it.expected_bytes(query?));
         loop {
@@ -219,8 +218,8 @@ impl Gateway {
 /// Executes a read for the present request, if there is one. Errors: also if memory is short, and its client does not read its earlier
 /// responses.
 pub(crate) async fn read_for_client<T>(
-    read: Pin<&mut impl Future<Output = Result<T, RequestError>>>,
-) -> Result<T, RequestError> {
+    read: Pin<&mut impl Future<Output = Result<T, GatewayError>>>,
+) -> Result<T, GatewayError> {
     let Some(request) = AdmittedRequest::current() else {
         return read.await;
     };

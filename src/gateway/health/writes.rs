@@ -4,11 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use parking_lot::Mutex;
 
-use crate::{
-    Gateway,
-    node::{RaftStatus, RequestError, WriteResult},
-    types::ShardId,
-};
+use crate::{Gateway, GatewayError, node::RaftStatus, rpc::LeaderResult, types::ShardId};
 
 /// The time for which a failure counts, in microseconds. A node that gets no more writes cannot learn that they work again.
 const MEMORY_US: u64 = 15_000_000;
@@ -83,16 +79,16 @@ impl Gateway {
 
 impl WatchedWrite<'_> {
     /// Records the result. A refusal of the state machine is a success, since the command was committed.
-    pub fn end(mut self, result: &Result<WriteResult, RequestError>) {
+    pub fn end(mut self, result: &Result<LeaderResult, GatewayError>) {
         let Gateway {
             clock, failures, ..
         } = self.gateway;
         match result {
-            Ok(WriteResult::Done { .. }) => failures.succeed(self.shard, clock.now_us()),
-            Ok(WriteResult::NotDone(_)) => self.fail(),
+            Ok(LeaderResult::Applied { .. }) => failures.succeed(self.shard, clock.now_us()),
+            Ok(LeaderResult::NotDone(_)) => self.fail(),
             // The alarm is a finding of its own.
-            Ok(WriteResult::NoSpace) => {}
-            Ok(WriteResult::Unknown(_)) | Err(_) => return,
+            Ok(LeaderResult::NoSpace) => {}
+            Ok(_) | Err(_) => return,
         }
         self.is_answered = true;
     }

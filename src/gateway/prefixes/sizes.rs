@@ -6,9 +6,8 @@ use bytes::Bytes;
 
 use super::prefix_of;
 use crate::{
-    Consistency, Gateway, RangePages, RequestContext,
+    Consistency, Gateway, GatewayError, RangePages, RequestContext,
     machine::{Caller, KeyRange, Query, RangeEnd},
-    node::RequestError,
     types::key_after,
 };
 
@@ -45,7 +44,7 @@ impl Gateway {
         &self,
         start: Bytes,
         context: RequestContext,
-    ) -> Result<PrefixSizes, RequestError> {
+    ) -> Result<PrefixSizes, GatewayError> {
         let context = context.for_caller(Caller::Cluster);
         let reserve = self.remaining(&context) / 2;
         let query = Query {
@@ -59,7 +58,7 @@ impl Gateway {
         let mut sizes = BTreeMap::<Bytes, PrefixSize>::new();
         let mut total = PrefixSize::default();
         let next = loop {
-            let kvs = self.next_page(&mut pages, &context).await?.page.kvs;
+            let kvs = self.query_page(&mut pages, &context).await?.page.kvs;
             for group in kvs.chunk_by(|a, b| prefix_of(&a.key) == prefix_of(&b.key)) {
                 let bytes = group.iter().map(|kv| kv.key.len() + kv.value.len());
                 let bytes = bytes.sum::<usize>() as u64;

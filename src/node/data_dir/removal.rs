@@ -22,7 +22,7 @@ use super::own_files;
 use crate::{
     env::{Disk, DiskResult},
     node::{
-        Failure, StartError,
+        Failure, FailureReason, StartError,
         files::{create_mark, read_mark, remove_files, remove_mark},
     },
 };
@@ -48,15 +48,14 @@ pub(crate) async fn end_service(
     disk: &Arc<dyn Disk>,
     failure: &Failure,
     returns: bool,
-    error: StartError,
+    reason: FailureReason,
 ) {
-    let reason = error.to_string();
     if !returns {
         return failure.report(reason);
     }
-    match mark(disk, &reason).await {
+    match mark(disk, &reason.text).await {
         Ok(()) => failure.restart(reason),
-        Err(error) => failure.report(format!("{reason}; {error}")),
+        Err(error) => failure.report(reason.cause.because(format!("{reason}; {error}"))),
     }
 }
 

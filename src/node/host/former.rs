@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
+
 use crate::{
-    cluster::AdminCommand,
+    cluster::{AdminCommand, Reason},
     machine::Caller,
-    node::{AdminResult, Node, RequestError, replica::removal_polls::UNANSWERED},
+    node::{AdminResult, Node, RequestError, WriteResult},
+    rpc::LeaderResult,
     types::ShardId,
 };
 
@@ -13,6 +16,17 @@ impl Node {
     /// Calls [`Self::step_down`].
     pub async fn resign(&self) {
         self.step_down().await;
+    }
+
+    /// Commits and applies an encoded command of the state machine, on any leader. Waits for a leader until
+    /// `expires_us` by this node's clock. If there is none by then, the write is not done.
+    pub async fn write(
+        &self,
+        shard: ShardId,
+        command: Bytes,
+        expires_us: u64,
+    ) -> Result<WriteResult, RequestError> {
+        Ok(self.propose(shard, command, expires_us).await?.into())
     }
 
     /// Has the leader change members or leadership. Waits for a leader like [`write`](Node::write). A removal also waits
@@ -40,12 +54,12 @@ impl Node {
         let attempt = || self.attempt_admin(shard, command, caller, expires_us);
         for _ in 0..2 * limits.election_ticks {
             match attempt().await? {
-                AdminResult::NotDone(reason) if reason == UNANSWERED => {
+                LeaderResult::NotDone(Reason::UnansweredPoll) => {
                     self.inner.node.clock.sleep(tick).await;
                 }
-                result => return Ok(result),
+                result => return Ok(result.into()),
             }
         }
-        attempt().await
+        Ok(attempt().await?.into())
     }
 }

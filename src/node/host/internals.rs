@@ -6,7 +6,7 @@ use std::{
 };
 
 use crate::{
-    cluster::{ClusterOrigin, Members},
+    cluster::{ClusterOrigin, Members, Reason},
     env::{Disk, DiskResult},
     machine::{CommandTag, MachineResources, ShardPhase, ShardSet, SlotMap},
     node::{
@@ -159,7 +159,7 @@ impl Node {
 
     /// Returns the reason why a linearizable read cannot rely on this node's replicas of the system group, and of the data shards
     /// that are `needed`.
-    pub fn read_refusal(&self, needed: impl Fn() -> ShardSet) -> Option<String> {
+    pub fn read_refusal(&self, needed: impl Fn() -> ShardSet) -> Option<Reason> {
         (self.inner.node.findings).read_refusal(&self.inner.system.reader, needed)
     }
 

@@ -34,8 +34,8 @@ use crate::{
     },
     machine::{self, Caller, ClusterSettings, MachineError},
     node::{
-        AdminResult, Behind, Failure, LeaseResult, NodeConfig, RaftStatus, RequestError,
-        StartError, Status, WriteResult,
+        Behind, Failure, FailureCause, FailureReason, LeaseResult, NodeConfig, RaftStatus,
+        RequestError, StartError, Status,
         data_dir::removal,
         host::claims::ClaimBoard,
         replica::{
@@ -97,20 +97,20 @@ impl Node {
 
     /// Commits and applies an encoded command of the state machine, on any leader. Waits for a leader until
     /// `expires_us` by this node's clock. If there is none by then, the write is not done.
-    pub async fn write(
+    #[doc(hidden)]
+    pub async fn propose(
         &self,
         shard: ShardId,
         command: Bytes,
         expires_us: u64,
-    ) -> Result<WriteResult, RequestError> {
+    ) -> Result<LeaderResult, RequestError> {
         if let Some(observer) = &self.inner.node.observer {
             observer.submitted(&command);
         }
-        let result = match shard {
+        match shard {
             SYSTEM => (self.ask_leader(shard, LeaderRequest::Write(command), expires_us)).await,
             _ => self.inner.sharding.write(shard, command, expires_us).await,
-        };
-        result.map(WriteResult::from)
+        }
     }
 
     /// Asks the leader once to change members or leadership, if it finds that the caller is an administrator. Waits for a
@@ -122,14 +122,13 @@ impl Node {
         command: &AdminCommand,
         caller: &Caller,
         expires_us: u64,
-    ) -> Result<AdminResult, RequestError> {
+    ) -> Result<LeaderResult, RequestError> {
         let request = match caller {
             Caller::Cluster => LeaderRequest::Admin(command.clone()),
             Caller::Anonymous => LeaderRequest::ClientAdmin(None, command.clone()),
             Caller::User(user) => LeaderRequest::ClientAdmin(Some(user.clone()), command.clone()),
         };
-        let result = self.ask_leader(shard, request, expires_us).await;
-        result.map(AdminResult::from)
+        self.ask_leader(shard, request, expires_us).await
     }
 
     /// Has the leader renew a lease, or read the leases. Waits for a leader like [`write`](Node::write).
@@ -293,19 +292,20 @@ impl Node {
 
     /// Ends the node's service because a majority of the members permanently rejects it.
     pub async fn dismiss(&self, reason: &str) {
-        let error = StartError::Dismissed(reason.to_owned());
-        let NodeResources {
-            disk,
-            failure,
-            config,
-            ..
-        } = &*self.inner.node;
-        removal::end_service(disk, failure, config.returns, error).await;
+        self.dismiss_as(FailureCause::Dismissed, reason).await;
+    }
+
+    /// Does the same for one of the causes of a rejection.
+    #[doc(hidden)]
+    pub async fn dismiss_as(&self, cause: FailureCause, reason: &str) {
+        let node = &self.inner.node;
+        let reason = cause.because(StartError::Dismissed(reason.to_owned()).to_string());
+        removal::end_service(&node.disk, &node.failure, node.config.returns, reason).await;
     }
 
     /// Ends the node's service, and leaves its data directory as it is.
     #[doc(hidden)]
-    pub fn fail(&self, reason: String) {
+    pub fn fail(&self, reason: FailureReason) {
         self.inner.node.failure.report(reason);
     }
 

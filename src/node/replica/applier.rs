@@ -15,10 +15,10 @@ use crate::{
     },
     machine::{Machine, MachineError, Reader, Snapshot, members_of_command},
     node::{
-        Event, Failure, StartError,
+        Event, Failure, FailureCause, FailureReason, StartError,
         data_dir::{
             removal,
-            repair_marks::{Doubt, Repair, RepairMarks},
+            repair_marks::{Doubt, Repair, RepairCause, RepairMarks},
         },
         log_store::writer::LOG_PER_MEMTABLE,
         membership::applied_roster,
@@ -112,7 +112,11 @@ pub(crate) struct Applier {
 
 impl Applier {
     /// Runs until the replica has ended or the state machine fails. Calls `restart` with the finding once the replica is marked for a repair.
-    pub(crate) async fn run(mut self, done: Sender<StageCompletion>, restart: impl FnOnce(String)) {
+    pub(crate) async fn run(
+        mut self,
+        done: Sender<StageCompletion>,
+        restart: impl FnOnce(FailureReason),
+    ) {
         self.machine.share_values_with_log();
         while let Some(job) = self.jobs.recv().await {
             let result = match job {
@@ -260,11 +264,17 @@ impl Applier {
     }
 
     /// Marks the replica, and has it start again.
-    async fn restart_for(&self, repair: Repair, restart: impl FnOnce(String)) {
+    async fn restart_for(&self, repair: Repair, restart: impl FnOnce(FailureReason)) {
         let wall_ms = self.scan_pace.clock.wall_ms();
+        let cause = match repair.cause {
+            RepairCause::Outvoted => FailureCause::Outvoted(self.outbox.shard),
+            _ => FailureCause::Other,
+        };
         match self.marks.request(&repair, wall_ms).await {
-            Ok(()) => restart(repair.reason),
-            Err(error) => self.failure.report(format!("{}; {error}", repair.reason)),
+            Ok(()) => restart(cause.because(repair.reason)),
+            Err(error) => self
+                .failure
+                .report(cause.because(format!("{}; {error}", repair.reason))),
         }
     }
 
@@ -285,7 +295,7 @@ impl Applier {
     async fn await_replacement(
         mut self,
         done: &Sender<StageCompletion>,
-        restart: impl FnOnce(String),
+        restart: impl FnOnce(FailureReason),
     ) {
         while let Some(job) = self.jobs.recv().await {
             match job {
@@ -342,7 +352,13 @@ impl Applier {
         self.roster.send_replace(roster);
         if removed {
             let error = StartError::Removed(self.outbox.node.0);
-            removal::end_service(&self.disk, &self.failure, self.returns, error).await;
+            removal::end_service(
+                &self.disk,
+                &self.failure,
+                self.returns,
+                FailureCause::Dismissed.because(error.to_string()),
+            )
+            .await;
         }
     }
 

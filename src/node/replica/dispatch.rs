@@ -65,7 +65,7 @@ impl Dispatch<'_> {
             }
             LeaderRequest::Write(command) if is_disputed && !is_corruption_alarm(&command) => {
                 let why = describe_dispute(group.outbox.shard);
-                return RequestStep::Settled(LeaderResult::NotDone(why));
+                return RequestStep::Settled(LeaderResult::NotDone(why.into()));
             }
             LeaderRequest::Write(command) if self.space.refuses(group, &command) => {
                 return RequestStep::Settled(LeaderResult::NoSpace);

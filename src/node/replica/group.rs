@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use super::{applier_queue::ApplierQueue, outbox::Outbox, removal_polls::RemovalPolls};
 use crate::{
+    cluster::Reason,
     config::Limits,
     env::{Clock, Timer},
     node::{Failure, findings::Findings, shard::SYSTEM, waiter::Waiter},
@@ -175,7 +176,7 @@ impl RaftGroup {
     }
 
     /// Answers that a request did not take effect and never will.
-    pub fn refuse(&self, waiter: Waiter, why: &str) {
+    pub fn refuse(&self, waiter: Waiter, why: impl Into<Reason>) {
         self.outbox
             .answer(waiter, LeaderResult::NotDone(why.into()));
     }

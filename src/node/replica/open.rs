@@ -33,7 +33,7 @@ use crate::{
     },
     machine::{Machine, Reader},
     node::{
-        Event, NodeConfig,
+        Event, FailureReason, NodeConfig,
         data_dir::repair_marks::RepairMarks,
         log_store::writer::{WriterJob, WriterLink},
         membership::{applied_roster, last_members},
@@ -147,7 +147,10 @@ impl Pipeline {
     }
 
     /// Starts the tasks. `restart` receives the finding for which the replica has to start again.
-    pub(crate) fn start(self, restart: impl FnOnce(String) + Send + 'static) -> ReplicaTasks {
+    pub(crate) fn start(
+        self,
+        restart: impl FnOnce(FailureReason) + Send + 'static,
+    ) -> ReplicaTasks {
         let (mut applier, mut replica_loop) = (Tasks::default(), Tasks::default());
         applier.spawn(movable(self.applier.run(self.completions, restart)));
         replica_loop.spawn(movable(self.replica.run(self.inputs)));

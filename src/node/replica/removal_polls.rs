@@ -15,10 +15,6 @@ use crate::{
 /// The number of election timeouts for which the answers in a poll count.
 const POLL_TIMEOUTS: u32 = 4;
 
-/// The reason for postponing a removal until its poll is answered.
-pub(crate) const UNANSWERED: &str =
-    "too few of the remaining voters have answered the leader: see `sicli cluster status`";
-
 /// The polls in progress, by the voter that is to stop voting.
 #[derive(Default)]
 pub(crate) struct RemovalPolls(BTreeMap<NodeId, RemovalPoll>);

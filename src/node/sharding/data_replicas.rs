@@ -12,7 +12,7 @@ use super::Sharding;
 use crate::{
     env::{rare, task::Sender},
     node::{
-        RequestError,
+        FailureReason, RequestError,
         data_dir::{repair_marks, replicas},
         error::interrupted,
         log_store::writer::WriterJob,
@@ -105,7 +105,7 @@ impl Sharding {
     }
 
     /// Starts a marked replica again, with an empty state. Its old handle stays until then, so that it never counts as missing.
-    async fn repair(self: Arc<Self>, replica: Weak<Shard>, reason: String) {
+    async fn repair(self: Arc<Self>, replica: Weak<Shard>, reason: FailureReason) {
         let (node, _turn) = (&self.node, self.change_turn.acquire().await);
         // It may have been removed meanwhile.
         let is_present =

@@ -11,10 +11,10 @@ use super::{
 };
 use crate::{
     RespServer,
-    gateway::{Consistency, RequestContext},
+    gateway::{Consistency, GatewayError, RequestContext},
     machine::{Compare, Refusal, Request, Txn, slot_of},
     memory::Reservation,
-    node::{Contender, RequestError},
+    node::Contender,
     types::{RequestId, WriteIdentity},
     unit::WorkUnit,
 };
@@ -38,9 +38,9 @@ enum BatchAttempt {
     /// One of these conditions has failed.
     Conflict(Vec<Compare>),
     /// So many units have this error. It is not their fault.
-    Failed(usize, RequestError),
+    Failed(usize, GatewayError),
     /// Nothing was done, because of one of the units.
-    Refused(RequestError),
+    Refused(GatewayError),
 }
 
 impl Drop for BatchWorker<'_> {
@@ -76,7 +76,7 @@ impl<'a> BatchWorker<'a> {
                     true => "the node or its keys are too busy, or the cluster is too slow",
                     false => "there is no leader",
                 };
-                job.fail(RequestError::Unavailable(reason.to_owned()));
+                job.fail(GatewayError::Unavailable(reason.into()));
             }
             let contexts = jobs.iter().map(|job| &job.context);
             let Some(context) = contexts.max_by_key(|it| it.deadline_us).cloned() else {
@@ -113,7 +113,7 @@ impl<'a> BatchWorker<'a> {
 
     async fn attempt(&mut self, units: &[Arc<WorkUnit>], context: &RequestContext) -> BatchAttempt {
         let failed = |count, error| match error {
-            RequestError::Unavailable(_) | RequestError::Unknown(_) | RequestError::Failed(_) => {
+            GatewayError::Unavailable(_) | GatewayError::Unknown(_) | GatewayError::Failed(_) => {
                 BatchAttempt::Failed(count, error)
             }
             _ => BatchAttempt::Refused(error),
@@ -130,7 +130,7 @@ impl<'a> BatchWorker<'a> {
             Ok(true) => BatchAttempt::Done(replies),
             Ok(false) => BatchAttempt::Conflict(conditions),
             // The keys of a lease that has ended have changed, too.
-            Err(RequestError::Refused(Refusal::LeaseNotFound(_))) => {
+            Err(GatewayError::Refused(Refusal::LeaseNotFound(_))) => {
                 BatchAttempt::Conflict(conditions)
             }
             Err(error) => failed(replies.frames.len(), error),
@@ -142,7 +142,7 @@ impl<'a> BatchWorker<'a> {
         &self,
         units: &[Arc<WorkUnit>],
         context: &RequestContext,
-    ) -> Result<BatchEvaluation, RequestError> {
+    ) -> Result<BatchEvaluation, GatewayError> {
         let alone = self.alone.as_ref();
         let place = alone.map_or(EvaluationPlace::Batch, EvaluationPlace::Alone);
         let evaluate = |consistency| evaluate(self.server, units, consistency, context, place);
@@ -166,14 +166,14 @@ impl<'a> BatchWorker<'a> {
         &mut self,
         effects: Txn,
         context: &RequestContext,
-    ) -> Result<bool, RequestError> {
+    ) -> Result<bool, GatewayError> {
         let gateway = &self.server.gateway;
         let request = match gateway.is_sequence(&effects) {
             true => Request::Sequence(effects),
             false if effects.success.len() == 1 => Request::Txn(effects),
             false => {
-                return Err(RequestError::Invalid(
-                    "the units have several shards".to_owned(),
+                return Err(GatewayError::Invalid(
+                    "the units have several shards".into(),
                 ));
             }
         };

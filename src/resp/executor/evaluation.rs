@@ -11,13 +11,12 @@ use crate::{
     RespServer,
     database::may_be_stored,
     frame::{RespFrame, coded},
-    gateway::{Consistency, RequestContext},
+    gateway::{Consistency, GatewayError, RequestContext},
     machine::{
         ClusterSettings, Compare, KeysAtRevision, Refusal, SEQUENCE_WRITES_MAX, Target, Txn,
     },
     memory::Reservation,
     meter::{RunLimit, Shortage, UnitAbort, WorkMeter, killed},
-    node::RequestError,
     rng::Rng,
     script::{FIRST_SCRIPT_BYTES, more_script_bytes},
     table::KeyUse,
@@ -68,7 +67,7 @@ impl BatchEvaluation {
         &self,
         server: &RespServer,
         context: &RequestContext,
-    ) -> Result<bool, RequestError> {
+    ) -> Result<bool, GatewayError> {
         let conditions = &self.effects.compares;
         let found = read_compared(server, conditions, Consistency::Linearizable, context).await?;
         let log_offset_ms = offset_ms(server.gateway.log_time_ms(), server.gateway.wall_ms());
@@ -91,7 +90,7 @@ pub(super) async fn read_compared(
     conditions: &[Compare],
     consistency: Consistency,
     context: &RequestContext,
-) -> Result<KeysAtRevision, RequestError> {
+) -> Result<KeysAtRevision, GatewayError> {
     let keys = Vec::from_iter(conditions.iter().map(|it| (it.key.clone(), false)));
     server.gateway.read_keys(&keys, consistency, context).await
 }
@@ -152,7 +151,7 @@ pub(super) async fn evaluate(
     consistency: Consistency,
     context: &RequestContext,
     place: EvaluationPlace<'_>,
-) -> Result<BatchEvaluation, RequestError> {
+) -> Result<BatchEvaluation, GatewayError> {
     use EvaluationPlace::{Alone, Batch, Connection};
     let is_alone = matches!(place, Alone(_));
     let mut evaluator = UnitEvaluator::new(server, units, consistency, context, is_alone);
@@ -182,9 +181,9 @@ pub(super) async fn evaluate(
             },
         }
     }
-    Err(RequestError::Invalid(format!(
+    Err(GatewayError::Invalid(format!(
         "the script had no effect, because it looks up {RUNS_MAX} undeclared keys one after the other: pass them in KEYS"
-    )))
+    ).into()))
 }
 
 impl<'a> UnitEvaluator<'a> {
@@ -223,7 +222,7 @@ impl<'a> UnitEvaluator<'a> {
     }
 
     /// Loads the keys, and runs the units once.
-    async fn run(&mut self, memory: Reservation) -> Result<RunEnd, RequestError> {
+    async fn run(&mut self, memory: Reservation) -> Result<RunEnd, GatewayError> {
         let loaded = match self.load(memory).await? {
             Ok(loaded) => loaded,
             Err(bytes) if self.units.len() == 1 => {
@@ -251,7 +250,7 @@ impl<'a> UnitEvaluator<'a> {
     async fn load(
         &mut self,
         mut memory: Reservation,
-    ) -> Result<Result<LoadedKeys, usize>, RequestError> {
+    ) -> Result<Result<LoadedKeys, usize>, GatewayError> {
         let server = self.server;
         let context = self.context;
         let key_bytes = self.key_bytes;
@@ -278,10 +277,10 @@ impl<'a> UnitEvaluator<'a> {
                 match read.await {
                     Ok(found) => (found.kvs, found.settings, found.has_deadlines),
                     Err(_) if !is_covered => return Ok(Err(used_bytes)),
-                    Err(RequestError::Refused(Refusal::ReplyTooLarge { bytes_max })) => {
-                        return Err(RequestError::Invalid(format!(
+                    Err(GatewayError::Refused(Refusal::ReplyTooLarge { bytes_max })) => {
+                        return Err(GatewayError::Invalid(format!(
                             "more than {bytes_max} bytes of values would be read at once: use fewer keys"
-                        )));
+                        ).into()));
                     }
                     Err(error) => return Err(error),
                 }
@@ -325,7 +324,7 @@ impl<'a> UnitEvaluator<'a> {
         &mut self,
         shortage: Shortage,
         memory: &mut Reservation,
-    ) -> Result<(), RequestError> {
+    ) -> Result<(), GatewayError> {
         let bytes_max = self.server.unit_bytes_max();
         match shortage {
             Shortage::Work => unreachable!("a unit that runs alone has no limit of work"),
@@ -334,7 +333,7 @@ impl<'a> UnitEvaluator<'a> {
                 Ok(())
             }
             Shortage::Memory(bytes) if bytes > bytes_max => {
-                Err(RequestError::Invalid(too_large(bytes_max)))
+                Err(GatewayError::Invalid(too_large(bytes_max).into()))
             }
             Shortage::Memory(bytes) => {
                 let bytes = bytes_max.min(bytes + SPARE_BYTES_MAX.min(bytes));

@@ -13,7 +13,6 @@ mod queue;
 
 use std::{sync::Arc, time::Duration};
 
-pub(crate) use self::queue::{JobQueues, UNITS_MAX};
 use self::{
     batch::BatchWorker,
     evaluation::{EvaluationPlace, evaluate},
@@ -23,15 +22,16 @@ use crate::{
     RespServer,
     env::task::{Tasks, oneshot, spawn, timeout},
     frame::RespFrame,
-    gateway::{Consistency, RequestContext},
+    gateway::{Consistency, GatewayError, RequestContext},
     machine::Refusal,
     memory::Reservation,
     meter::too_slow,
-    node::RequestError,
     table::KeyUse,
     types::ShardId,
     unit::WorkUnit,
 };
+
+pub(crate) use self::queue::{JobQueues, UNITS_MAX};
 
 /// The time after its deadline for which the replies to a job are awaited. Those that come then may tell that it had no effect.
 const GRACE: Duration = Duration::from_millis(100);
@@ -105,12 +105,12 @@ impl RespServer {
             match evaluate(self, units, Consistency::Linearizable, context, place).await {
                 Ok(evaluation) => return evaluation.replies,
                 Err(
-                    RequestError::Refused(Refusal::ReplyTooLarge { .. }) | RequestError::Invalid(_),
+                    GatewayError::Refused(Refusal::ReplyTooLarge { .. }) | GatewayError::Invalid(_),
                 ) if units.len() > 1 => {
                     units = &units[..units.len() / 2];
                 }
                 // The others have waited as long.
-                Err(error @ RequestError::Unavailable(_)) => {
+                Err(error @ GatewayError::Unavailable(_)) => {
                     return UnitReplies::repeated(error, all.len());
                 }
                 Err(error) => return UnitReplies::repeated(error, units.len()),
@@ -161,13 +161,13 @@ impl RespServer {
         &self,
         replies: oneshot::Receiver<UnitReplies>,
         context: &RequestContext,
-    ) -> Result<UnitReplies, RequestError> {
+    ) -> Result<UnitReplies, GatewayError> {
         let reason = match timeout(self.gateway.remaining(context) + GRACE, replies).await {
             Ok(Ok(replies)) => return Ok(replies),
             Ok(Err(_)) => "this node is stopping",
             Err(_) => "no response within the deadline",
         };
-        Err(RequestError::Unknown(reason.to_owned()))
+        Err(GatewayError::Unknown(reason.into()))
     }
 
     /// Returns the shard of the first unit, or `None` for several, and the job of the units that can go there with it.

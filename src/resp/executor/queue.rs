@@ -14,8 +14,7 @@ use bytes::Bytes;
 use super::UnitReplies;
 use crate::{
     env::{rare, task::oneshot},
-    gateway::RequestContext,
-    node::RequestError,
+    gateway::{GatewayError, RequestContext},
     types::{RequestId, ShardId},
     unit::WorkUnit,
 };
@@ -95,7 +94,7 @@ impl UnitJob {
     }
 
     /// Answers all units with the same error.
-    pub fn fail(self, error: RequestError) {
+    pub fn fail(self, error: GatewayError) {
         let replies = UnitReplies::repeated(error, self.units.len());
         // The connection may have closed.
         let _ = self.replies.send(replies);

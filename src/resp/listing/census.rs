@@ -8,8 +8,8 @@ use crate::{
     database::DATABASES,
     env::task::{spawn, timeout},
     frame::RespFrame,
+    gateway::GatewayError,
     machine::Caller,
-    node::RequestError,
 };
 
 /// The time for which INFO waits for a census, and that which one has.
@@ -87,7 +87,7 @@ impl RespServer {
         let _ = timeout(PATIENCE, task).await;
     }
 
-    async fn count_keys(&self) -> Result<AllCounts, RequestError> {
+    async fn count_keys(&self) -> Result<AllCounts, GatewayError> {
         let gateway = &self.gateway;
         let context = gateway.context(CENSUS_TIMEOUT).for_caller(Caller::Cluster);
         let databases = (0..DATABASES).map(|number| self.settings.database.with_number(number));

@@ -5,9 +5,8 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::Bytes;
 
 use crate::{
-    gateway::{Consistency, Gateway, RequestContext},
+    gateway::{Consistency, Gateway, GatewayError, RequestContext},
     machine::{KeyRange, KeyValue, Query, RangeEnd},
-    node::RequestError,
     types::{Revision, key_after},
 };
 
@@ -53,7 +52,7 @@ impl KeyPages {
         gateway: &Gateway,
         keys_max: u64,
         context: &RequestContext,
-    ) -> Result<Vec<KeyValue>, RequestError> {
+    ) -> Result<Vec<KeyValue>, GatewayError> {
         let mut kvs = Vec::new();
         while let limit @ 1.. = keys_max - kvs.len() as u64
             && let Some(range) = self.ranges.front_mut()
@@ -69,7 +68,7 @@ impl KeyPages {
                 0 => Consistency::Linearizable,
                 revision => Consistency::Stale(revision),
             };
-            let reply = gateway.read(query, consistency, context).await?;
+            let reply = gateway.query(query, consistency, context).await?;
             if self.revision == 0 {
                 self.revision = reply.revision;
             }
@@ -90,7 +89,7 @@ pub(super) async fn count(
     ranges: Vec<KeyRange>,
     revision: Revision,
     context: &RequestContext,
-) -> Result<u64, RequestError> {
+) -> Result<u64, GatewayError> {
     let mut count = 0;
     for range in ranges {
         let query = Query {
@@ -98,7 +97,7 @@ pub(super) async fn count(
             count_only: true,
             ..Query::of(range)
         };
-        let reply = gateway.read(query, Consistency::Stale(revision), context);
+        let reply = gateway.query(query, Consistency::Stale(revision), context);
         count += reply.await?.page.count;
     }
     Ok(count)
@@ -111,7 +110,7 @@ pub(super) async fn existing(
     page: Vec<KeyValue>,
     is_old: bool,
     context: &RequestContext,
-) -> Result<Vec<Bytes>, RequestError> {
+) -> Result<Vec<Bytes>, GatewayError> {
     gateway.await_time_of(page.iter(), context).await?;
     let now_ms = gateway.log_time_ms();
     let doubtful = page.iter().filter(|kv| is_old || kv.is_overdue(now_ms));

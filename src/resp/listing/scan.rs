@@ -16,14 +16,16 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use ring::digest::{SHA256, digest};
 
-use super::{FoundNames, Listing, ListingResult, PAGE_KEYS, pages, pages::KeyPages};
+use super::{
+    FoundNames, Listing, ListingResult, PAGE_KEYS,
+    pages::{self, KeyPages},
+};
 use crate::{
     commands::{integer, keyword},
     frame::{RespFrame, error, syntax_error},
-    gateway::Consistency,
+    gateway::{Consistency, GatewayError},
     glob,
     machine::{KeyRange, KeyValue, Refusal},
-    node::RequestError,
     types::Revision,
 };
 
@@ -130,7 +132,7 @@ impl Listing<'_> {
         let mut cursor = given.unwrap_or(start);
         let (pages, page) = loop {
             match self.page_at(&ranges, cursor, count.min(PAGE_KEYS)).await {
-                Err(RequestError::Refused(Refusal::BadRevision { latest, .. })) => {
+                Err(GatewayError::Refused(Refusal::BadRevision { latest, .. })) => {
                     cursor = self.rebase(&ranges, cursor, latest).await?;
                 }
                 read => break read?,
@@ -165,7 +167,7 @@ impl Listing<'_> {
         ranges: &[KeyRange],
         cursor: ScanCursor,
         keys_max: u64,
-    ) -> Result<(KeyPages, Vec<KeyValue>), RequestError> {
+    ) -> Result<(KeyPages, Vec<KeyValue>), GatewayError> {
         let gateway = &self.server.gateway;
         let positions = &self.server.positions;
         let mut pages = KeyPages::new(ranges.to_vec(), cursor.revision);
@@ -189,7 +191,7 @@ impl Listing<'_> {
         ranges: &[KeyRange],
         cursor: ScanCursor,
         revision: Revision,
-    ) -> Result<ScanCursor, RequestError> {
+    ) -> Result<ScanCursor, GatewayError> {
         let (_, key) = self.server.positions.lock().nearest(cursor);
         let before = KeyPages::new(ranges.to_vec(), revision).skip_to(&key);
         let cursor = ScanCursor {

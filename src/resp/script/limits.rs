@@ -2,7 +2,7 @@
 
 use std::{cell::Cell, rc::Rc};
 
-use crate::{frame::error, meter::WorkMeter, node::RequestError};
+use crate::{frame::error, gateway::GatewayError, meter::WorkMeter};
 
 /// The most instructions of a script.
 const INSTRUCTIONS_MAX: u64 = 50_000_000;
@@ -38,12 +38,12 @@ pub(super) struct InstructionMeter {
 pub(crate) fn more_script_bytes(
     bytes: usize,
     unit_bytes_max: usize,
-) -> Result<usize, RequestError> {
+) -> Result<usize, GatewayError> {
     let most = SCRIPT_BYTES_MAX.min(unit_bytes_max / 3);
     if bytes >= most {
-        return Err(RequestError::Invalid(format!(
-            "the script needs more than {most} bytes of memory, and had no effect"
-        )));
+        return Err(GatewayError::Invalid(
+            format!("the script needs more than {most} bytes of memory, and had no effect").into(),
+        ));
     }
     Ok(most.min(bytes * GROWTH))
 }

@@ -6,17 +6,17 @@ use bytes::Bytes;
 use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::{
-    MESSAGE_BYTES_MAX, PeerSecurity, PeerTraffic, hello,
-    secret::{REMEDY, Signer, hello_text, rejection_text},
+    MESSAGE_BYTES_MAX, PeerSecurity, PeerTraffic, hello, rejection,
+    secret::{REMEDY, Signer, hello_text},
 };
 use crate::{
-    cluster::{AcceptedStream, Directory, Hello, PeerRejected, StatedIds},
+    cluster::{AcceptedStream, Directory, Hello, PeerRejection, RejectionKind, StatedIds},
     env::{
         Inbound,
         task::{select, watch},
     },
     proto::peer::{
-        Batch, DeliverEnd, Rejection,
+        Batch, DeliverEnd,
         peer_server::{Peer, PeerServer},
     },
     tls::Security,
@@ -36,7 +36,7 @@ enum StreamEnd {
     /// The call has failed, or the peer may retry.
     Failed(Status),
     /// The peer will never be accepted again.
-    Rejected(Rejection),
+    Rejected(Box<Response<DeliverEnd>>),
 }
 
 impl PeerService {
@@ -78,7 +78,7 @@ impl PeerService {
                 biased;
                 _ = stopping.wait_for(|stopping| *stopping) => None,
                 _ = changes.changed() => {
-                    accepted.check().map_err(|rejected| reject(&hello, signer, rejected))?;
+                    accepted.recheck().map_err(|rejected| reject(&hello, signer, rejected))?;
                     if security == Security::Plain {
                         self.check_plain(&hello)?;
                     }
@@ -167,16 +167,11 @@ fn detach(frame: Bytes) -> Bytes {
 }
 
 /// Returns the end of the stream of a rejected peer.
-fn reject(hello: &Hello, signer: Signer<'_>, rejected: PeerRejected) -> StreamEnd {
-    let PeerRejected {
-        reason,
-        is_permanent,
-    } = rejected;
-    if !is_permanent {
-        return Status::failed_precondition(reason).into();
+fn reject(hello: &Hello, signer: Signer<'_>, rejection: PeerRejection) -> StreamEnd {
+    match rejection.kind {
+        RejectionKind::Temporary => Status::failed_precondition(rejection.reason).into(),
+        _ => StreamEnd::Rejected(Box::new(rejection::encode(hello, signer, rejection))),
     }
-    let mac = signer.sign(&rejection_text(hello, &reason)).into();
-    StreamEnd::Rejected(Rejection { reason, mac })
 }
 
 impl From<Status> for StreamEnd {
@@ -191,11 +186,10 @@ impl Peer for PeerService {
         &self,
         request: Request<Streaming<Batch>>,
     ) -> Result<Response<DeliverEnd>, Status> {
-        let rejection = match self.receive(request).await {
-            Ok(()) => None,
-            Err(StreamEnd::Rejected(rejection)) => Some(rejection),
-            Err(StreamEnd::Failed(status)) => return Err(status),
-        };
-        Ok(Response::new(DeliverEnd { rejection }))
+        match self.receive(request).await {
+            Ok(()) => Ok(Response::new(DeliverEnd::default())),
+            Err(StreamEnd::Rejected(response)) => Ok(*response),
+            Err(StreamEnd::Failed(status)) => Err(status),
+        }
     }
 }

@@ -43,6 +43,7 @@ mod hello;
 mod incoming;
 mod outgoing;
 mod queue;
+mod rejection;
 pub mod secret;
 #[cfg(test)]
 mod tests;

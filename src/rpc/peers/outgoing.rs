@@ -11,20 +11,19 @@ use super::{
     ACCEPTED_AFTER, BACKOFF_MAX, BACKOFF_MIN, CONNECT_TIMEOUT, FAREWELL, KEEP_ALIVE, PeerSecurity,
     hello,
     queue::{FrameQueue, queue},
-    queue_limits,
-    secret::{REMEDY, rejection_text},
+    queue_limits, rejection,
+    secret::REMEDY,
     traffic::{PeerTraffic, TrafficCounters},
     url_rotation::UrlRotation,
 };
 use crate::{
-    cluster::{ClusterView, Directory, Hello, SIGN_OF_LIFE_INTERVAL, StatedOrigin},
+    cluster::{ClusterView, Directory, PeerRejection, SIGN_OF_LIFE_INTERVAL, StatedOrigin},
     env::{
         Clock, Lane, Transport,
         task::{Tasks, select, timeout, watch},
     },
-    proto::peer::{Rejection, peer_client::PeerClient},
-    tls,
-    tls::Security,
+    proto::peer::peer_client::PeerClient,
+    tls::{self, Security},
     types::{Endpoint, NodeId, Scheme},
 };
 
@@ -301,9 +300,12 @@ impl LaneTask {
                 stream.await
             }
         };
-        match ended.map(|end| end.into_inner().rejection) {
+        match ended.map(|end| rejection::decode(&hello, &self.dialer.security, end)) {
             Ok(None) => "closed by the peer".to_owned(),
-            Ok(Some(rejection)) => self.rejected(&hello, rejection, security),
+            Ok(Some((rejection, is_signed))) => self.rejected(
+                rejection,
+                is_signed || self.dialer.security.has_verified(security),
+            ),
             Err(status) => printable(status.message()),
         }
     }
@@ -318,15 +320,17 @@ impl LaneTask {
         }
     }
 
-    /// Processes the permanent rejection of `hello`. Returns the reason.
-    fn rejected(&self, hello: &Hello, rejection: Rejection, security: Security) -> String {
-        let reason = printable(&rejection.reason);
-        let text = rejection_text(hello, &rejection.reason);
-        let is_authentic = self.dialer.security.verify(&text, &rejection.mac).is_some();
-        if !self.dialer.security.has_verified(security) && !is_authentic {
+    /// Processes a permanent rejection. Returns the reason.
+    fn rejected(
+        &self,
+        PeerRejection { kind, reason }: PeerRejection,
+        is_authentic: bool,
+    ) -> String {
+        let reason = printable(&reason);
+        if !is_authentic {
             return format!("{REMEDY}; the peer reports: {reason}");
         }
-        self.dialer.directory.rejected_by(self.to, &reason);
+        (self.dialer.directory).record_rejection(self.to, kind.because(reason.clone()));
         reason
     }
 

@@ -49,6 +49,27 @@ use tokio::{
 };
 use tonic::{Status, body::Body};
 
+use self::{
+    oversized::OversizedResponses,
+    reservation::Reservations,
+    slots::{Activity, ConnectionSlot},
+    unread::UnreadResponses,
+};
+use crate::{
+    api::{
+        access::class_of,
+        auth::{CommonName, common_name},
+        grpc::errors,
+    },
+    env::task::{select, sleep, timeout, watch},
+    gateway::{
+        GatewayError,
+        admission::{AdmittedRequest, ClientAccount, UsedMemory},
+    },
+    listen::PortListener,
+    tls::{Security, TlsContext, explain},
+};
+
 pub(super) use self::{
     files::{FileShares, nodes_of_process},
     http::is_grpc,
@@ -65,25 +86,7 @@ pub use self::{
     slots::ConnectionSlots,
     traffic::GrpcTraffic,
 };
-use self::{
-    oversized::OversizedResponses,
-    reservation::Reservations,
-    slots::{Activity, ConnectionSlot},
-    unread::UnreadResponses,
-};
 pub(super) use crate::gateway::admission::{NO_MEMORY, UNCOUNTED_BYTES};
-use crate::{
-    api::{
-        access::class_of,
-        auth::{CommonName, common_name},
-        grpc::errors,
-    },
-    env::task::{select, sleep, timeout, watch},
-    gateway::admission::{AdmittedRequest, ClientAccount, UsedMemory},
-    listen::PortListener,
-    node::RequestError,
-    tls::{Security, TlsContext, explain},
-};
 
 /// The first byte of a TLS connection: the type of a handshake record (RFC 8446, section 5.1).
 const TLS_HANDSHAKE: u8 = 22;
@@ -104,7 +107,7 @@ pub(super) trait Handler: Send + Sync + 'static {
     fn call(&self, request: Request<RequestBody>) -> PendingResponse;
 
     /// Returns the status of a gRPC call with these headers that is not admitted.
-    fn refusal(&self, _headers: &HeaderMap, error: RequestError) -> Status {
+    fn refusal(&self, _headers: &HeaderMap, error: GatewayError) -> Status {
         errors::of_request(error)
     }
 }
@@ -179,7 +182,7 @@ impl RequestState {
     fn begin(
         connection: &Arc<OpenConnection>,
         path: &str,
-    ) -> Result<Arc<RequestState>, RequestError> {
+    ) -> Result<Arc<RequestState>, GatewayError> {
         let admitted = connection.account.begin(|| class_of(path))?;
         connection.activity.begin();
         Ok(Arc::new(RequestState {

@@ -11,8 +11,7 @@ use crate::{
         platform,
         task::{OwnedSemaphorePermit, Semaphore},
     },
-    gateway::{Gateway, admission::MemoryBudget},
-    node::RequestError,
+    gateway::{Gateway, GatewayError, admission::MemoryBudget},
 };
 
 /// The memory of a process beside the parts that are counted, with the pages that a list is reading, in bytes.
@@ -64,7 +63,7 @@ impl OversizedResponses {
     }
 
     /// Returns true if a response that takes so much memory needs the turn. Errors: the node cannot hold it beside its other parts.
-    pub fn needs_turn(&self, bytes: usize) -> Result<bool, RequestError> {
+    pub fn needs_turn(&self, bytes: usize) -> Result<bool, GatewayError> {
         if bytes <= self.usual_bytes {
             return Ok(false);
         }
@@ -75,7 +74,7 @@ impl OversizedResponses {
             .free_bytes()
             .saturating_sub(self.messages.used() as u64);
         if bytes as u64 > room_bytes {
-            return Err(RequestError::TooLarge(format!(
+            return Err(GatewayError::TooLarge(format!(
                 "the response needs more than the {} MiB that the node's memory budget has room for: read \
                  with a smaller `limit`, watch with `fragment`, or raise `--memory`",
                 room_bytes >> 20
@@ -85,12 +84,12 @@ impl OversizedResponses {
     }
 
     /// Errors: a list of this size is oversized, and the measured memory of the process leaves no room for its next page.
-    pub fn check_process(&self, bytes: usize) -> Result<(), RequestError> {
+    pub fn check_process(&self, bytes: usize) -> Result<(), GatewayError> {
         let node = self.node.as_ref().filter(|_| bytes > self.usual_bytes);
         let full_bytes = node.map(|node| node.budget_bytes.saturating_sub(STEP_BYTES));
         if full_bytes.is_some() && platform::resident_bytes() > full_bytes {
             let reason = "the node is near its memory budget: retry, read with a smaller `limit`, or raise `--memory`";
-            return Err(RequestError::TooLarge(reason.to_owned()));
+            return Err(GatewayError::TooLarge(reason.to_owned()));
         }
         Ok(())
     }

@@ -15,8 +15,10 @@ use super::{RequestState, UNCOUNTED_BYTES, http2::Http2Settings, unread::UnreadR
 use crate::{
     api::grpc::ResponseMemory,
     env::task::{OwnedSemaphorePermit, Semaphore, Tasks, oneshot, timeout},
-    gateway::admission::{AdmittedRequest, UsedMemory},
-    node::RequestError,
+    gateway::{
+        GatewayError,
+        admission::{AdmittedRequest, UsedMemory},
+    },
 };
 
 /// The longest wait of a watch for memory. It is long, because all watchers of a large revision take turns.
@@ -97,7 +99,7 @@ impl RequestMemory {
     }
 
     /// Charges a message of this length as far as it can arrive before it has other memory. Errors: the connection has its share.
-    pub fn announce(&self, bytes: usize) -> Result<(), RequestError> {
+    pub fn announce(&self, bytes: usize) -> Result<(), GatewayError> {
         let window_bytes = Http2Settings::CLIENTS.stream_window_bytes();
         self.0.admitted.receive(bytes, window_bytes)
     }
@@ -141,7 +143,7 @@ impl RequestMemory {
     }
 
     /// Waits until the next response of a watch has `bytes`. Errors: they are not available in time.
-    pub async fn reserve_events(&self, bytes: usize) -> Result<(), RequestError> {
+    pub async fn reserve_events(&self, bytes: usize) -> Result<(), GatewayError> {
         let reserved = timeout(WATCH_WAIT, self.await_reservation(bytes)).await;
         reserved.map_err(|_| self.give_up(no_memory_for_events()))
     }
@@ -200,7 +202,7 @@ impl RequestMemory {
         *self.0.reserved.turn.lock() = None;
     }
 
-    fn give_up(&self, error: RequestError) -> RequestError {
+    fn give_up(&self, error: GatewayError) -> GatewayError {
         self.cancel_response();
         error
     }
@@ -219,7 +221,7 @@ impl RequestMemory {
     }
 
     /// Waits until a response may take `bytes`. Errors: it never may, and keeps what it has.
-    async fn await_turn(&self, bytes: usize) -> Result<(), RequestError> {
+    async fn await_turn(&self, bytes: usize) -> Result<(), GatewayError> {
         let oversized = &self.0.connection.oversized;
         let reserved = &self.0.reserved;
         if oversized.needs_turn(bytes)? && reserved.turn.lock().is_none() {
@@ -266,7 +268,7 @@ impl HeldResponse {
 
 #[tonic::async_trait]
 impl ResponseMemory for ServiceMemory {
-    async fn grow_list(&self, bytes: usize) -> Result<(), RequestError> {
+    async fn grow_list(&self, bytes: usize) -> Result<(), GatewayError> {
         let Some(memory) = self.0.upgrade().map(RequestMemory) else {
             return Ok(());
         };
@@ -277,7 +279,7 @@ impl ResponseMemory for ServiceMemory {
         Ok(())
     }
 
-    async fn grow_events(&self, bytes: usize) -> Result<(), RequestError> {
+    async fn grow_events(&self, bytes: usize) -> Result<(), GatewayError> {
         let Some(memory) = self.0.upgrade().map(RequestMemory) else {
             return Ok(());
         };
@@ -300,8 +302,8 @@ impl ResponseMemory for ServiceMemory {
     }
 }
 
-fn no_memory_for_events() -> RequestError {
-    RequestError::Unavailable(format!(
+fn no_memory_for_events() -> GatewayError {
+    GatewayError::Unavailable(format!(
         "no memory for the events within {WATCH_WAIT:?}: watch again, with `fragment`, or raise `--memory`"
-    ))
+    ).into())
 }

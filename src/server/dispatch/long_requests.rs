@@ -16,8 +16,7 @@ use crate::{
         request::LEADERLESS_TIMEOUTS,
     },
     env::task::{select, sleep, watch},
-    gateway::Gateway,
-    node::RequestError,
+    gateway::{Gateway, GatewayError},
 };
 
 /// The time in which a request that reaches its own timeout can tell that it had no effect.
@@ -90,14 +89,14 @@ impl Cutoff {
     pub(super) async fn limit(
         self,
         response: Pin<&mut impl Future<Output = Response<Body>>>,
-    ) -> Result<Response<Body>, RequestError> {
+    ) -> Result<Response<Body>, GatewayError> {
         let Some(reason) = self.0 else {
             return Ok(response.await);
         };
         select! {
             biased;
             response = response => Ok(response),
-            reason = reason => Err(RequestError::Unknown(reason.to_owned())),
+            reason = reason => Err(GatewayError::Unknown(reason.into())),
         }
     }
 }

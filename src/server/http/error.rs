@@ -7,7 +7,7 @@ use axum::{
 };
 use serde_json::json;
 
-use crate::{api::request::expired_session_help, node::RequestError};
+use crate::{api::request::expired_session_help, gateway::GatewayError, node::RequestError};
 
 /// An error response.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,28 +61,34 @@ impl HttpError {
 
 impl From<RequestError> for HttpError {
     fn from(error: RequestError) -> Self {
+        GatewayError::from(error).into()
+    }
+}
+
+impl From<GatewayError> for HttpError {
+    fn from(error: GatewayError) -> Self {
         use crate::machine::{
             AuthError,
             Refusal::{Auth, NoSpace, ReplyNotKept, SessionExpired, StaleRequest},
         };
         let status = match &error {
-            RequestError::Invalid(_) => StatusCode::BAD_REQUEST,
-            RequestError::Refused(
+            GatewayError::Invalid(_) => StatusCode::BAD_REQUEST,
+            GatewayError::Refused(
                 StaleRequest { .. } | SessionExpired { .. } | ReplyNotKept { .. },
             ) => StatusCode::CONFLICT,
-            RequestError::Refused(Auth(AuthError::PermissionDenied)) => StatusCode::FORBIDDEN,
-            RequestError::Refused(Auth(_)) => StatusCode::UNAUTHORIZED,
-            RequestError::Refused(NoSpace) => StatusCode::INSUFFICIENT_STORAGE,
-            RequestError::Refused(_) | RequestError::Admin(_) | RequestError::TooLarge(_) => {
+            GatewayError::Refused(Auth(AuthError::PermissionDenied)) => StatusCode::FORBIDDEN,
+            GatewayError::Refused(Auth(_)) => StatusCode::UNAUTHORIZED,
+            GatewayError::Refused(NoSpace) => StatusCode::INSUFFICIENT_STORAGE,
+            GatewayError::Refused(_) | GatewayError::Admin(_) | GatewayError::TooLarge(_) => {
                 StatusCode::BAD_REQUEST
             }
-            RequestError::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
-            RequestError::NoSpace => StatusCode::INSUFFICIENT_STORAGE,
-            RequestError::Unknown(_) => StatusCode::GATEWAY_TIMEOUT,
-            RequestError::Failed(_) => StatusCode::INTERNAL_SERVER_ERROR,
+            GatewayError::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
+            GatewayError::NoSpace => StatusCode::INSUFFICIENT_STORAGE,
+            GatewayError::Unknown(_) => StatusCode::GATEWAY_TIMEOUT,
+            GatewayError::Failed(_) => StatusCode::INTERNAL_SERVER_ERROR,
         };
         let text = match error {
-            RequestError::Refused(SessionExpired(_)) => {
+            GatewayError::Refused(SessionExpired(_)) => {
                 format!("{error}; {}", expired_session_help())
             }
             _ => error.to_string(),
@@ -129,13 +135,16 @@ mod tests {
 
     #[test]
     fn only_certain_failures_are_reported_as_not_done() {
-        let outcome = |error: RequestError| HttpError::from(error).outcome();
+        let outcome = |error: GatewayError| HttpError::from(error).outcome();
         let text = String::new;
-        assert_eq!(outcome(RequestError::Invalid(text())), "not done");
-        assert_eq!(outcome(RequestError::Unavailable(text())), "not done");
-        assert_eq!(outcome(RequestError::NoSpace), "not done");
-        assert_eq!(outcome(RequestError::Unknown(text())), "unknown");
-        assert_eq!(outcome(RequestError::Failed(text())), "unknown");
+        assert_eq!(outcome(GatewayError::Invalid(text().into())), "not done");
+        assert_eq!(
+            outcome(GatewayError::Unavailable(text().into())),
+            "not done"
+        );
+        assert_eq!(outcome(GatewayError::NoSpace), "not done");
+        assert_eq!(outcome(GatewayError::Unknown(text().into())), "unknown");
+        assert_eq!(outcome(GatewayError::Failed(text())), "unknown");
         let id = RequestId {
             client: 1,
             sequence: 1,
@@ -153,7 +162,7 @@ mod tests {
             client: 1,
             sequence: 1,
         };
-        let refusal = HttpError::from(RequestError::from(Refusal::SessionExpired(id)));
+        let refusal = HttpError::from(GatewayError::from(Refusal::SessionExpired(id)));
         assert_eq!(refusal.status, StatusCode::CONFLICT);
         for part in ["forgotten", "sisyphus-session-start", "/v1/status"] {
             assert!(refusal.error.contains(part), "{}", refusal.error);

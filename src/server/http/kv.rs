@@ -22,9 +22,9 @@ use super::{
 };
 use crate::{
     api::etcd::{BEHIND_ENTRIES, LEADER_HEARD_MS},
-    gateway::WriteReply,
+    gateway::{GatewayError, WriteReply},
     machine::{Caller, KeyRange, KeyValue, Op, OpResult, Query, Txn},
-    node::{Behind, RequestError},
+    node::Behind,
     tls::explain,
     types::Revision,
 };
@@ -50,7 +50,7 @@ pub(super) async fn get(
     let context = app.context(&headers, caller)?;
     let reply = app
         .gateway
-        .read(query, params.consistency()?, &context)
+        .query(query, params.consistency()?, &context)
         .await?;
     let found = reply
         .page
@@ -112,7 +112,7 @@ fn unreceived(error: axum::Error) -> HttpError {
     let refusal =
         causes.find_map(|cause| cause.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref());
     match refusal {
-        Some(refusal @ RequestError::Unavailable(_)) => refusal.clone().into(),
+        Some(refusal @ GatewayError::Unavailable(_)) => refusal.clone().into(),
         _ => HttpError::new(StatusCode::REQUEST_TIMEOUT, explain(&error)),
     }
 }
@@ -189,7 +189,7 @@ impl App {
     ) -> HttpResult<WriteReply> {
         let identity = self.identity(headers)?;
         let context = self.context(headers, caller)?.identified_by(identity);
-        Ok(self.gateway.write(txn, &context).await?)
+        Ok(self.gateway.transact(txn, &context).await?)
     }
 }
 

@@ -20,9 +20,8 @@ use super::{
 };
 use crate::{
     connections::{HeldResponse, RequestMemory, UNCOUNTED_BYTES},
-    gateway::{Consistency, ReadReply, admission::AdmittedRequest},
+    gateway::{Consistency, GatewayError, ReadReply, admission::AdmittedRequest},
     machine::{Caller, KeyRange, Page, Query, RangeEnd},
-    node::RequestError,
     pieces::{BodyClosed, PieceWriter},
     types::key_after,
 };
@@ -92,12 +91,12 @@ pub(super) async fn list(
 }
 
 impl KeyListing {
-    async fn next_page(&mut self) -> Result<ReadReply, RequestError> {
+    async fn next_page(&mut self) -> Result<ReadReply, GatewayError> {
         let gateway = &self.app.gateway;
         let context = gateway.context(self.timeout);
         let context = context.for_caller(self.caller.clone());
         let reply = gateway
-            .read(self.query.clone(), self.consistency, &context)
+            .query(self.query.clone(), self.consistency, &context)
             .await?;
         // This node has reached the revision of the first page, so the next pages need no leader.
         self.consistency = Consistency::Stale(reply.revision);
@@ -108,7 +107,7 @@ impl KeyListing {
     }
 
     /// Returns the memory of a page, if it counts. Errors: there is none.
-    fn hold(&self, page: &Page) -> Result<Option<HeldResponse>, RequestError> {
+    fn hold(&self, page: &Page) -> Result<Option<HeldResponse>, GatewayError> {
         let bytes = page
             .kvs
             .iter()

@@ -6,8 +6,7 @@ use hyper::body::Body as _;
 use super::error::HttpResult;
 use crate::{
     connections::{NO_MEMORY, RequestMemory},
-    gateway::admission::overloaded,
-    node::RequestError,
+    gateway::{GatewayError, admission::overloaded},
 };
 
 /// Reserves the memory of a response of known size before its status is sent. Later, a lack could only close the connection. The
@@ -23,6 +22,6 @@ pub(super) async fn reserve_response(request: Request, next: Next) -> HttpResult
 }
 
 /// Returns the error of a read whose response has no memory.
-pub(super) fn no_memory() -> RequestError {
+pub(super) fn no_memory() -> GatewayError {
     overloaded(NO_MEMORY)
 }

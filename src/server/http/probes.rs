@@ -36,7 +36,9 @@ pub(super) async fn health(State(app): State<App>, uri: Uri) -> HttpResult {
             end: RangeEnd::Before(Bytes::from_static(b"readyz\0")),
         });
         let context = app.probe_context();
-        let read = app.gateway.read(query, Consistency::Linearizable, &context);
+        let read = app
+            .gateway
+            .query(query, Consistency::Linearizable, &context);
         read.await.err().map(|error| format!("QGET ERROR:{error}"))
     };
     let (code, health) = match problem {

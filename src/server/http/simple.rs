@@ -41,7 +41,7 @@ pub(super) async fn get(
     let query = Query::of(KeyRange::single(params.key()?));
     let reply = app
         .gateway
-        .read(query, params.consistency()?, &context)
+        .query(query, params.consistency()?, &context)
         .await?;
     match reply.page.kvs.into_iter().next() {
         Some(kv) => Ok(kv.value.into_response()),

@@ -2,16 +2,16 @@
 
 use super::{ConvertError, NUMBER_MAX, Result, check, position_in, position_out, require, term_in};
 use crate::{
-    cluster::{AdminCommand, AdminError, AdminErrorKind},
+    cluster::{AdminCommand, AdminError, AdminErrorKind, Reason, former_texts},
     machine::{AuthenticatedUser, decode_outcome, encode_outcome},
     rpc::{
         Forward, ForwardReply, LeaderRequest, LeaderResult, LeaseRequest, LeaseTime,
         proto::peer::{
             self, admin_command::Command, admin_error::Kind, forward::Request,
-            forward_reply::Outcome as Reply,
+            forward_reply::Outcome as Reply, reason_code::Kind as Code,
         },
     },
-    types::{Endpoint, NodeId},
+    types::{Endpoint, NodeId, ShardId},
 };
 
 pub(super) fn forward_out(forward: &Forward) -> peer::Forward {
@@ -67,6 +67,10 @@ pub(super) fn reply_out(reply: &ForwardReply) -> peer::ForwardReply {
     peer::ForwardReply {
         number: reply.number,
         origin: reply.origin,
+        reason: match &reply.result {
+            LeaderResult::NotDone(reason) | LeaderResult::Unknown(reason) => Some(code_out(reason)),
+            _ => None,
+        },
         outcome: Some(match &reply.result {
             LeaderResult::Applied { at, outcome } => Reply::Applied(peer::Applied {
                 at: position_out(*at),
@@ -77,8 +81,8 @@ pub(super) fn reply_out(reply: &ForwardReply) -> peer::ForwardReply {
                 kind: kind_out(error.kind).into(),
                 text: error.text.clone(),
             }),
-            LeaderResult::NotDone(reason) => Reply::NotDone(reason.clone()),
-            LeaderResult::Unknown(reason) => Reply::Unknown(reason.clone()),
+            LeaderResult::NotDone(reason) => Reply::NotDone(reason.to_string()),
+            LeaderResult::Unknown(reason) => Reply::Unknown(reason.to_string()),
             LeaderResult::NoSpace => Reply::NoSpace(peer::NoSpace {}),
             LeaderResult::Lease(Some(time)) => Reply::Lease(peer::LeaseTime {
                 granted: time.granted_s,
@@ -107,8 +111,8 @@ pub(super) fn reply_in(reply: peer::ForwardReply) -> Result<ForwardReply> {
                 kind: kind_in(error.kind)?,
                 text: error.text,
             }),
-            Reply::NotDone(reason) => LeaderResult::NotDone(reason),
-            Reply::Unknown(reason) => LeaderResult::Unknown(reason),
+            Reply::NotDone(text) => LeaderResult::NotDone(reason_in(reply.reason, text)),
+            Reply::Unknown(text) => LeaderResult::Unknown(reason_in(reply.reason, text)),
             Reply::NoSpace(_) => LeaderResult::NoSpace,
             Reply::Lease(time) => LeaderResult::Lease(Some(LeaseTime {
                 granted_s: time.granted,
@@ -118,6 +122,27 @@ pub(super) fn reply_in(reply: peer::ForwardReply) -> Result<ForwardReply> {
             Reply::Leases(leases) => LeaderResult::Leases(leases.ids),
         },
     })
+}
+
+fn code_out(reason: &Reason) -> peer::ReasonCode {
+    let kind = match reason {
+        Reason::UnansweredPoll => Some(Code::UnansweredPoll(true)),
+        Reason::ShardUnavailable(shard) => Some(Code::UnavailableShard(shard.0)),
+        Reason::ShardUnconfirmed(shard) => Some(Code::UnconfirmedShard(shard.0)),
+        // The others arise on the client's node.
+        _ => None,
+    };
+    peer::ReasonCode { kind }
+}
+
+fn reason_in(code: Option<peer::ReasonCode>, text: String) -> Reason {
+    match code.map(|code| code.kind) {
+        Some(Some(Code::UnansweredPoll(_))) => Reason::UnansweredPoll,
+        Some(Some(Code::UnavailableShard(shard))) => Reason::ShardUnavailable(ShardId(shard)),
+        Some(Some(Code::UnconfirmedShard(shard))) => Reason::ShardUnconfirmed(ShardId(shard)),
+        Some(None) => Reason::Other(text),
+        None => former_texts::leader_reason(text),
+    }
 }
 
 fn command_out(command: &AdminCommand) -> peer::AdminCommand {

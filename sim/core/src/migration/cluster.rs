@@ -4,10 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use sisyphus::{
-    gateway::{Consistency, Gateway, RequestContext, SHARD},
+    gateway::{Consistency, Gateway, GatewayError, RequestContext, SHARD},
     lifecycle::{AssembledNode, settings::Settings},
     machine::{Caller, KeyRange, Op, Query, Txn},
-    node::{Node, RequestError},
+    node::Node,
     rng::Rng,
     types::Revision,
 };
@@ -92,7 +92,7 @@ async fn write_keys(
         let put = Txn::of(Op::put(key.clone(), key));
         let write = |gateway: Gateway, context| {
             let put = put.clone();
-            async move { gateway.write(put, &context).await }
+            async move { gateway.transact(put, &context).await }
         };
         insist(node, write).await?;
     }
@@ -113,7 +113,7 @@ async fn read_keys(
                 let query = Query::of(KeyRange::single(key.clone()));
                 async move {
                     gateway
-                        .read(query, Consistency::Linearizable, &context)
+                        .query(query, Consistency::Linearizable, &context)
                         .await
                 }
             };
@@ -156,7 +156,7 @@ async fn start_all(
 }
 
 /// Repeats a request until it succeeds. Errors: the last failure.
-async fn insist<T, F: Future<Output = Result<T, RequestError>>>(
+async fn insist<T, F: Future<Output = Result<T, GatewayError>>>(
     node: &AssembledNode,
     request: impl Fn(Gateway, RequestContext) -> F,
 ) -> Result<T, String> {

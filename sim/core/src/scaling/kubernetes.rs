@@ -57,7 +57,7 @@ pub(super) async fn update(gateway: &Gateway, rng: &mut Rng) -> ClientEnd {
                 let object = Query::of(KeyRange::single(key.clone()));
                 let context = gateway.context(TIMEOUT);
                 gateway
-                    .read(object, Consistency::Linearizable, &context)
+                    .query(object, Consistency::Linearizable, &context)
                     .await?;
             }
             let bytes = (2 << 10) + rng.below(6 << 10) as usize;
@@ -67,7 +67,10 @@ pub(super) async fn update(gateway: &Gateway, rng: &mut Rng) -> ClientEnd {
                 compares: vec![unchanged],
                 ..Txn::of(Op::put(key.clone(), random_value(rng, bytes)))
             };
-            let reply = gateway.write(txn, &gateway.context(TIMEOUT)).await?.reply;
+            let reply = gateway
+                .transact(txn, &gateway.context(TIMEOUT))
+                .await?
+                .reply;
             if !reply.succeeded {
                 return Err("an object has changed without an update".into());
             }
@@ -84,7 +87,7 @@ pub(super) async fn list(gateway: &Gateway, rng: &mut Rng) -> ClientEnd {
             ..Query::of(resource(rng.below(RESOURCES)))
         };
         gateway
-            .read(page, Consistency::Linearizable, &gateway.context(TIMEOUT))
+            .query(page, Consistency::Linearizable, &gateway.context(TIMEOUT))
             .await?;
         sleep(LIST_INTERVAL).await;
     }

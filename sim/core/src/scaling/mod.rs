@@ -226,7 +226,7 @@ async fn put(gateway: &Gateway, rng: &mut Rng, counts: &WriteCounts) -> ClientEn
     loop {
         let key = Bytes::from(format!("key-{:x}", rng.next_u64()));
         let put = Txn::of(Op::put(key, random_value(rng, VALUE_BYTES)));
-        gateway.write(put, &gateway.context(TIMEOUT)).await?;
+        gateway.transact(put, &gateway.context(TIMEOUT)).await?;
         counts.count_write();
     }
 }

@@ -260,10 +260,7 @@ impl World {
         if let Some(violation) = self.violation() {
             return Err(violation);
         }
-        let statuses = self.statuses();
-        let mut failures = statuses
-            .iter()
-            .filter_map(|status| self.unexcused_failure(status));
+        let mut failures = self.servers().filter_map(|it| self.unexcused_failure(&it));
         failures.next().map_or(Ok(()), Err)
     }
 

@@ -14,12 +14,11 @@ use std::{
 
 use bytes::Bytes;
 use sisyphus::{
-    gateway::{Consistency, Gateway, PlacementCommand, RequestContext, SHARD},
+    gateway::{Consistency, Gateway, GatewayError, PlacementCommand, RequestContext, SHARD},
     machine::{
         Caller, Compare, KeyRange, KeyValue, Op, OpResult, Query, Refusal, Relation,
         ShardPlacement, SlotMap, Target, Txn, VERSION, WatchSet,
     },
-    node::RequestError,
     rng::Rng,
     rpc::proto::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest},
     types::{NodeId, ShardId},
@@ -146,7 +145,7 @@ impl World {
         self.check_both_branches(node, outage).await?;
         let list = |gateway: Gateway, context: RequestContext| async move {
             let query = Query::of(KeyRange::all());
-            let read = gateway.read(query, Consistency::Linearizable, &context);
+            let read = gateway.query(query, Consistency::Linearizable, &context);
             let revision = read.await?.revision;
             let events = gateway.event_reader(&Caller::Cluster)?;
             while events.resolved() < revision {
@@ -167,7 +166,7 @@ impl World {
             let is_outdated = is_outdated.clone();
             async move {
                 let put = Txn::of(Op::put(key.clone(), "written".into()));
-                let written = gateway.write(put, &context).await?.reply.revision;
+                let written = gateway.transact(put, &context).await?.reply.revision;
                 let present = Query::of(KeyRange::single(key.clone()));
                 let earlier = Query {
                     revision: written - 1,
@@ -178,7 +177,7 @@ impl World {
                     success: vec![Op::Range(earlier)],
                     failure: vec![Op::Range(present)],
                 };
-                let results = gateway.write(txn, &context).await?.reply.results;
+                let results = gateway.transact(txn, &context).await?.reply.results;
                 let is_present = |kv: &KeyValue| kv.mod_revision >= written;
                 let is_right = matches!(&results[..], [OpResult::Range(page)] if page.kvs.iter().any(is_present));
                 is_outdated.fetch_or(!is_right, Relaxed);
@@ -279,7 +278,7 @@ impl World {
                 let mut watches = WatchSet::new(reader, 1);
                 watches.add(0, KeyRange::single(key.clone()), next);
                 let put = Txn::of(Op::put(key, "watched".into()));
-                let written = gateway.write(put, &context).await?.reply.revision;
+                let written = gateway.transact(put, &context).await?.reply.revision;
                 while watches.ready().await {
                     watches.begin_round();
                     while let Some((_, Ok(page))) = watches.next_page() {
@@ -289,7 +288,7 @@ impl World {
                     }
                     sleep(super::waiting::POLL).await;
                 }
-                Err(RequestError::Unavailable("the watch has ended".to_owned()))
+                Err(GatewayError::Unavailable("the watch has ended".into()))
             }
         };
         let what = format!("while {outage}, a watch at {node} of a key in {shard} gets no event");
@@ -388,7 +387,7 @@ impl World {
     ) -> OracleResult {
         let write = |gateway: Gateway, context: RequestContext| {
             let txn = txn.clone();
-            async move { gateway.write(txn, &context).await.map(drop) }
+            async move { gateway.transact(txn, &context).await.map(drop) }
         };
         self.owe(node, what, write).await
     }
@@ -401,13 +400,13 @@ impl World {
         request: impl Fn(Gateway, RequestContext) -> F,
     ) -> OracleResult
     where
-        F: Future<Output = Result<(), RequestError>> + Send + 'static,
+        F: Future<Output = Result<(), GatewayError>> + Send + 'static,
     {
         let deadline = self.deadline();
         loop {
             let error = match self.ask_gateway(node, REQUEST_TIMEOUT, &request).await {
                 Some(Ok(())) => return Ok(()),
-                Some(Err(error @ RequestError::Refused(Refusal::NoSpace))) => {
+                Some(Err(error @ GatewayError::Refused(Refusal::NoSpace))) => {
                     self.end_alarm(node).await;
                     error.to_string()
                 }

@@ -3,9 +3,8 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use sisyphus::{
-    gateway::{Gateway, PlacementCommand, RequestContext},
+    gateway::{Gateway, GatewayError, PlacementCommand, RequestContext},
     machine::{Op, Refusal, Txn},
-    node::RequestError,
     rng::Rng,
     types::{NodeId, ShardId},
 };
@@ -107,11 +106,11 @@ impl World {
                 ..Txn::default()
             };
             let write = |gateway: Gateway, context: RequestContext| async move {
-                gateway.write(txn, &context).await
+                gateway.transact(txn, &context).await
             };
             match self.ask_gateway(node, REQUEST_TIMEOUT, write).await {
                 Some(Ok(_)) => return Ok(true),
-                Some(Err(RequestError::NoSpace | RequestError::Refused(Refusal::NoSpace))) => {
+                Some(Err(GatewayError::NoSpace | GatewayError::Refused(Refusal::NoSpace))) => {
                     return Ok(false);
                 }
                 _ => {

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use sisyphus::{
-    cluster::{AcceptedStream, Directory, PeerRejected, StatedOrigin},
+    cluster::{AcceptedStream, Directory, PeerRejection, RejectionKind, StatedOrigin},
     env::{Clock, Lane, Transport},
     types::NodeId,
 };
@@ -45,7 +45,7 @@ impl AcceptedStreams {
         from: NodeId,
         sender: &Directory,
         lingers: impl Fn() -> bool,
-    ) -> Result<(), PeerRejected> {
+    ) -> Result<(), PeerRejection> {
         let mut streams = self.streams.lock();
         let origin = sender.origin().borrow().stated();
         let opener = (
@@ -55,7 +55,7 @@ impl AcceptedStreams {
         );
         if let Some((earlier, stream)) = streams.get(&from)
             && *earlier == opener
-            && stream.check().is_ok()
+            && stream.recheck().is_ok()
             && stream.hear().is_ok()
         {
             return Ok(());
@@ -91,13 +91,10 @@ pub(crate) fn open_stream(
     sender: &Directory,
     to: NodeId,
     receiver: &Directory,
-) -> Result<AcceptedStream, PeerRejected> {
+) -> Result<AcceptedStream, PeerRejection> {
     let stream = receiver.accept_from(sender.hello(to), sender.stated_ids(to))?;
     let origin = sender.origin().borrow().stated();
     let admitted = receiver.admit(stream.from(), sender.claim_about(to), origin);
-    admitted.map_err(|reason| PeerRejected {
-        reason,
-        is_permanent: false,
-    })?;
+    admitted.map_err(|reason| RejectionKind::Temporary.because(reason))?;
     Ok(stream)
 }

@@ -11,7 +11,7 @@ use serde_json::json;
 use sisyphus::{
     gateway::SHARD,
     machine::{EntryOutcome, Machine, TEST_VERSION},
-    node::{Event, Observer},
+    node::{Event, FailureReason, Observer},
     raft::Entry,
     types::{Index, LogPosition, NodeId, ShardId},
 };
@@ -157,7 +157,7 @@ impl Observer for ProcessObserver {
         }
     }
 
-    fn repairs_replica(&self, shard: ShardId, reason: &str) {
+    fn repairs_replica(&self, shard: ShardId, reason: &FailureReason) {
         if let Some(world) = self.world() {
             let detail =
                 || json!({ "shard": shard.0, "text": "restarts its replica for a repair" });

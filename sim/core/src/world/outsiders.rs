@@ -15,6 +15,7 @@ use sisyphus::{
     cluster::Directory,
     config::{Advertise, Config, InitialMember},
     lifecycle::AssembledNode,
+    node::FailureCause,
     rng::Rng,
     types::NodeId,
 };
@@ -103,8 +104,7 @@ impl World {
                 let what = format!("{to} takes {description} for its peer {}", stream.from());
                 self.report(Violation::new("IDEN", what));
             }
-            Err(refused) if refused.is_permanent => sender.rejected_by(to, &refused.reason),
-            Err(_) => {}
+            Err(refused) => sender.record_rejection(to, refused),
         }
         Some(())
     }
@@ -159,8 +159,8 @@ impl World {
             self.pause_until(deadline, || Violation::new("IDEN", what))
                 .await?;
         }
-        let reason = clone.host.status().failure.unwrap_or_default();
-        if reason.contains("another process runs") {
+        let reason = clone.host.failure().typed_reason();
+        if reason.is_some_and(|it| it.cause == FailureCause::SecondProcess) {
             self.saw("the copy of a running member exited");
         }
         Ok(())

@@ -93,8 +93,8 @@ impl Inbound for PeerReceiver {
                     self.server.deliver(from, frame);
                 }
             }
-            Err(refused) if refused.is_permanent && !world.net.is_cut(self.node, from) => {
-                sender.rejected_by(self.node, &refused.reason);
+            Err(refused) if !world.net.is_cut(self.node, from) => {
+                sender.record_rejection(self.node, refused)
             }
             Err(_) => {}
         }

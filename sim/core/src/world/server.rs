@@ -25,7 +25,7 @@ use sisyphus::{
         Platform, StartError, Supervisor, is_stranded, settings::Settings,
     },
     machine::{self, Command, Request, TEST_VERSION},
-    node::{Node, look},
+    node::{FailureReason, Node, look},
     rng::Rng,
     rpc::proto::etcdserverpb::{
         auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
@@ -165,9 +165,12 @@ async fn supervise(mut supervisor: Supervisor<Process>) {
         (state.service.take(), state.peer_service.take())
     });
     match end {
-        NodeEnd::Failed(_, reason) => {
-            world.process_failed(node, &format!("has stopped serving: {reason}"))
-        }
+        NodeEnd::Failed(_, reason) => world.process_failed(
+            node,
+            &reason
+                .cause
+                .because(format!("has stopped serving: {reason}")),
+        ),
         NodeEnd::Unreleased(_, reason) => {
             world.process_repairs(node, &reason);
             world.start_later(node);
@@ -287,7 +290,7 @@ impl Platform for Process {
         }
     }
 
-    async fn renew(&mut self, _: &Settings, reason: &str) -> Result<(), StartError> {
+    async fn renew(&mut self, _: &Settings, reason: &FailureReason) -> Result<(), StartError> {
         self.await_life().await;
         let (world, node) = (&self.world, self.node);
         world.process_repairs(node, reason);

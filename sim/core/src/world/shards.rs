@@ -11,9 +11,9 @@ use std::{
 use bytes::Bytes;
 use serde_json::json;
 use sisyphus::{
-    gateway::{Gateway, PlacementCommand, RequestContext, SHARD},
+    cluster::Reason,
+    gateway::{Gateway, GatewayError, PlacementCommand, RequestContext, SHARD},
     machine::{Caller, ShardPlacement, SlotMap},
-    node::RequestError,
     rpc::{self, RelayedFrame},
     types::{NodeId, ShardId},
 };
@@ -88,8 +88,8 @@ impl World {
         let split = move |gateway: Gateway, context: RequestContext| async move {
             match gateway.split(shards, &context).await {
                 // The operator waits for a split into fewer shards.
-                Err(RequestError::Invalid(reason)) if reason.contains("is running") => {
-                    Err(RequestError::Unavailable(reason))
+                Err(GatewayError::Invalid(reason @ Reason::SplitRunning(_))) => {
+                    Err(GatewayError::Unavailable(reason))
                 }
                 result => result,
             }
@@ -150,7 +150,7 @@ impl World {
     async fn set_alarm(&self, is_active: bool) {
         let set = move |gateway: Gateway, context: RequestContext| async move {
             let all_members = NodeId(0);
-            let set = gateway.set_alarm(all_members, is_active, &context);
+            let set = gateway.change_space_alarm(all_members, is_active, &context);
             set.await.map(drop)
         };
         let what = if is_active { "raises" } else { "ends" };
@@ -182,7 +182,7 @@ impl World {
         request: impl Fn(Gateway, RequestContext) -> F,
     ) -> u64
     where
-        F: Future<Output = Result<(), RequestError>> + Send + 'static,
+        F: Future<Output = Result<(), GatewayError>> + Send + 'static,
     {
         let mut doubtful = 0;
         for attempt in 0_usize.. {
@@ -190,8 +190,8 @@ impl World {
             let node = nodes[attempt % nodes.len()];
             let (is_done, text) = match self.ask_gateway(node, REQUEST_TIMEOUT, &request).await {
                 Some(Ok(())) => (true, "done".to_owned()),
-                Some(Err(error @ RequestError::Invalid(_))) => (true, error.to_string()),
-                Some(Err(RequestError::Unavailable(reason))) => (false, reason),
+                Some(Err(error @ GatewayError::Invalid(_))) => (true, error.to_string()),
+                Some(Err(GatewayError::Unavailable(reason))) => (false, reason.to_string()),
                 result => {
                     doubtful += 1;
                     let error = result.and_then(Result::err);

@@ -7,8 +7,8 @@ use crate::{
         watch_events::{OVERSIZED_FACTOR, PagePart, PageParts, fitting, fragment_len, page_bytes},
     },
     env::rare,
+    gateway::GatewayError,
     machine::{QueryError, RangeEnd, WatchPage},
-    node::RequestError,
     proto::{etcdserverpb::WatchResponse, mvccpb::Event},
 };
 
@@ -32,7 +32,7 @@ enum PartError {
     /// Its events cannot be read.
     Read(QueryError),
     /// The node cannot hold it.
-    TooLarge(RequestError),
+    TooLarge(GatewayError),
 }
 
 /// Returns the size of a page that has so much room, in bytes.
@@ -130,7 +130,7 @@ impl WatchSession {
             if let Some(memory) = self.memory.as_ref().filter(|_| !is_complete || is_large) {
                 match memory.grow_events(part.memory_bytes).await {
                     Ok(()) => {}
-                    Err(error @ RequestError::TooLarge(_)) => {
+                    Err(error @ GatewayError::TooLarge(_)) => {
                         return Ok(Err(PartError::TooLarge(error)));
                     }
                     Err(error) => return self.end_because(error).await.map(Ok),

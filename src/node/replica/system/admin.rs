@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 
 use super::departures::Departures;
 use crate::{
-    cluster::{AdminCommand, AdminError, AdminErrorKind, LeaderView, MembershipPlan, Roster, plan},
+    cluster::{
+        AdminCommand, AdminError, AdminErrorKind, LeaderView, MembershipPlan, Reason, Roster, plan,
+    },
     env::task::watch,
     machine::{Caller, Command, Reader, Request},
     node::replica::{
         group::RaftGroup,
         proposer::{Proposer, RequestStep},
-        removal_polls::UNANSWERED,
     },
     raft::{MembershipChange, MembershipError, PeerState, ReplicaStatus, TransferError},
     rpc::LeaderResult,
@@ -143,7 +144,7 @@ impl Admin {
         });
         let removed = BTreeSet::from_iter(removed);
         if !removed.iter().all(|id| group.can_do_without(*id)) {
-            return RequestStep::Busy(UNANSWERED);
+            return RequestStep::Settled(LeaderResult::NotDone(Reason::UnansweredPoll));
         }
         if let Some(reason) = self
             .departures

@@ -13,6 +13,7 @@ use std::{
 use bytes::Bytes;
 
 use crate::{
+    cluster::Reason,
     env::{
         rare,
         task::{
@@ -84,7 +85,7 @@ struct BatchDecisions {
     /// The encoded decisions of the first transactions.
     commands: Vec<Bytes>,
     /// The reason why the others have none.
-    reason: String,
+    reason: Reason,
     /// A shard that has not reached the batch in time, with the revision that it lacks.
     stuck: Option<(ShardId, Revision)>,
     /// The failure of a shard's engine.
@@ -210,7 +211,7 @@ impl Coordinator {
             }
             self.waiting_bytes -= txn.memory_bytes();
             match stuck {
-                Some(shard) => group.refuse(waiter, &unavailable(shard)),
+                Some(shard) => group.refuse(waiter, Reason::ShardUnavailable(shard)),
                 None if waiter.is_gone() => {}
                 None => {
                     bytes += txn.bytes;
@@ -273,7 +274,7 @@ impl Coordinator {
                     (decisions.evaluate(&reader, (base, &map), &txns, patience)).await
                 }
                 Ok(LeaderResult::NotDone(reason)) => reason,
-                _ => "the leader changed".to_owned(),
+                _ => "the leader changed".into(),
             };
             if let Some(error) = decisions.error.take().filter(MachineError::is_damaged_file) {
                 findings.report_damage(SYSTEM, &error);
@@ -324,7 +325,7 @@ impl Coordinator {
                     self.unchecked = Some(at.index);
                 }
                 Some(_) => group.refuse(waiter, "the leader is busy"),
-                None => group.refuse(waiter, &decisions.reason),
+                None => group.refuse(waiter, decisions.reason.clone()),
             }
         }
     }
@@ -338,8 +339,8 @@ impl BatchDecisions {
         (base, map): (Revision, &SlotMap),
         txns: &[ClientTxn],
         patience: Duration,
-    ) -> String {
-        let aborted = "the transaction was aborted".to_owned();
+    ) -> Reason {
+        let aborted = "the transaction was aborted".into();
         // After a split in between, the reservations may lack shards that are written.
         let Some(mut batch) = reader.take_reserved(base).filter(|it| it.map() == map) else {
             return aborted;
@@ -357,7 +358,9 @@ impl BatchDecisions {
                 .iter()
                 .find(is_behind)
                 .map(|it| (it, batch.need(it)));
-            return self.stuck.map_or(aborted, |(shard, _)| unavailable(shard));
+            return self
+                .stuck
+                .map_or(aborted, |(shard, _)| Reason::ShardUnavailable(shard));
         }
         let remote = touched.iter().filter(|it| reader.is_remote(*it)).collect();
         let mut bytes = 0;
@@ -372,7 +375,7 @@ impl BatchDecisions {
                 Ok(decided) => decided,
                 Err(shard) => {
                     self.stuck = Some((shard, batch.need(shard)));
-                    return unavailable(shard);
+                    return Reason::ShardUnavailable(shard);
                 }
             };
             match decided {
@@ -383,7 +386,7 @@ impl BatchDecisions {
                 Ok(_) => break,
                 Err(error) => {
                     self.error = Some(error);
-                    return "the leader cannot read a shard".to_owned();
+                    return "the leader cannot read a shard".into();
                 }
             }
             if place % 16 == 15 {
@@ -408,8 +411,4 @@ async fn unless_stuck<T>(
         }
         reader.lagging_shard(shards).map_or(Ok(()), Err)?;
     }
-}
-
-fn unavailable(shard: ShardId) -> String {
-    format!("shard {} is unavailable", shard.0)
 }

@@ -4,7 +4,7 @@ use proptest::collection::vec;
 
 use super::*;
 use crate::{
-    cluster::{AdminCommand, AdminError, AdminErrorKind},
+    cluster::{AdminCommand, AdminError, AdminErrorKind, Reason},
     machine::{Refusal, Reply},
     raft::Aim,
     types::Endpoint,
@@ -212,6 +212,18 @@ fn admin_command() -> impl Strategy<Value = AdminCommand> {
     ]
 }
 
+fn reason() -> impl Strategy<Value = Reason> {
+    let shard = || any::<u32>().prop_map(ShardId);
+    prop_oneof![
+        any::<String>().prop_map(Reason::Other),
+        // With a code, no text is read.
+        Just("shard 1 is unavailable".into()),
+        Just(Reason::UnansweredPoll),
+        shard().prop_map(Reason::ShardUnavailable),
+        shard().prop_map(Reason::ShardUnconfirmed),
+    ]
+}
+
 fn result() -> impl Strategy<Value = LeaderResult> {
     let kind = prop::sample::select(vec![
         AdminErrorKind::NotFound,
@@ -236,8 +248,8 @@ fn result() -> impl Strategy<Value = LeaderResult> {
         any::<u64>().prop_map(|to| LeaderResult::Transferring(NodeId(to))),
         (kind, any::<String>())
             .prop_map(|(kind, text)| LeaderResult::Rejected(AdminError { kind, text })),
-        any::<String>().prop_map(LeaderResult::NotDone),
-        any::<String>().prop_map(LeaderResult::Unknown),
+        reason().prop_map(LeaderResult::NotDone),
+        reason().prop_map(LeaderResult::Unknown),
         Just(LeaderResult::NoSpace),
     ]
 }

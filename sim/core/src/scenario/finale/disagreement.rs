@@ -10,9 +10,9 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use sisyphus::{
-    gateway::{Consistency, Gateway, RequestContext, SHARD},
+    gateway::{Consistency, Gateway, GatewayError, RequestContext, SHARD},
     machine::{KeyRange, Op, Query, Refusal, Txn},
-    node::{RequestError, Status},
+    node::Status,
     types::{NodeId, Revision, ShardId},
 };
 use tokio::time::sleep;
@@ -37,7 +37,7 @@ const LEASE_TTL_S: u64 = 1_000_000;
 const SETTLING: Duration = Duration::from_secs(1);
 
 /// The result of a request; `None` if the node does not respond.
-type NodeResponse<T> = Option<Result<T, RequestError>>;
+type NodeResponse<T> = Option<Result<T, GatewayError>>;
 
 impl World {
     /// Makes the groups of these nodes disagree, and checks the alarm and the repair.
@@ -83,7 +83,7 @@ impl World {
         let others = nodes.iter().filter(|node| **node != keeper);
         let copies = Vec::from_iter(others.map(|node| (*node, self.drive(*node).image(node.0))));
         self.ask(writer, |gateway, context| async move {
-            gateway.revoke_lease(LEASES[0], &context).await
+            gateway.lease_revoke(LEASES[0], &context).await
         })
         .await;
         self.use_lease(writer, LEASES[1]).await;
@@ -121,14 +121,14 @@ impl World {
     }
 
     async fn leases(&self, node: NodeId) -> Option<Vec<i64>> {
-        let list = |gateway: Gateway, context| async move { gateway.leases(&context).await };
+        let list = |gateway: Gateway, context| async move { gateway.lease_ids(&context).await };
         self.ask(node, list).await?.ok()
     }
 
     /// Tries to grant a lease, and to attach a key in each shard.
     async fn use_lease(&self, node: NodeId, lease: i64) {
         self.ask(node, move |gateway, context| async move {
-            gateway.grant_lease(lease, LEASE_TTL_S, &context).await
+            gateway.lease_grant(lease, LEASE_TTL_S, &context).await
         })
         .await;
         for key in self.keys_of(lease) {
@@ -198,7 +198,7 @@ impl World {
                     (true, Some(Ok(())), Some(Ok(1))) => {}
                     (
                         false,
-                        Some(Err(RequestError::Refused(Refusal::LeaseNotFound(_)))),
+                        Some(Err(GatewayError::Refused(Refusal::LeaseNotFound(_)))),
                         Some(Ok(0)),
                     ) => {}
                     (exists, ..) => {
@@ -229,7 +229,7 @@ impl World {
             want_previous: false,
         });
         self.ask(node, |gateway, context| async move {
-            gateway.write(put, &context).await.map(drop)
+            gateway.transact(put, &context).await.map(drop)
         })
         .await
     }
@@ -237,7 +237,7 @@ impl World {
     /// Returns the number of keys that a linearizable read finds.
     pub(super) async fn read_keys(&self, node: NodeId, query: Query) -> NodeResponse<usize> {
         self.ask(node, |gateway, context| async move {
-            let reply = gateway.read(query, Consistency::Linearizable, &context);
+            let reply = gateway.query(query, Consistency::Linearizable, &context);
             Ok(reply.await?.page.kvs.len())
         })
         .await
@@ -250,7 +250,7 @@ impl World {
     ) -> NodeResponse<T>
     where
         T: Send + 'static,
-        F: Future<Output = Result<T, RequestError>> + Send + 'static,
+        F: Future<Output = Result<T, GatewayError>> + Send + 'static,
     {
         self.ask_gateway(node, REQUEST_TIMEOUT, request).await
     }

@@ -114,7 +114,7 @@ impl World {
         let deadline = self.deadline();
         loop {
             let ended = self.ask_gateway(node, REQUEST_TIMEOUT, |gateway, context| async move {
-                let ended = gateway.set_corruption_alarm(WHOLE_CLUSTER, false, &context);
+                let ended = gateway.change_corruption_alarm(WHOLE_CLUSTER, false, &context);
                 ended.await.is_ok()
             });
             if ended.await == Some(true) {

@@ -9,9 +9,9 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use sisyphus::{
-    gateway::{Gateway, PlacementCommand, SHARD},
+    gateway::{Gateway, GatewayError, PlacementCommand, SHARD},
     machine::{KeyRange, Query, SnapshotAudit},
-    node::{RequestError, read_survivors},
+    node::read_survivors,
     types::{NodeId, Revision, ShardId},
 };
 use tokio::time::sleep;
@@ -180,7 +180,7 @@ impl World {
                     .place(PlacementCommand::SystemVoters(VOTERS as u32), &context)
                     .await?;
                 let placement = gateway.placement().expect("it has accepted the command");
-                Ok::<_, RequestError>(&placement.membership().voters - placement.standbys())
+                Ok::<_, GatewayError>(&placement.membership().voters - placement.standbys())
             };
             if self
                 .ask(node, limit)

@@ -95,7 +95,7 @@ impl World {
     async fn put_own_name(&self, node: NodeId, key: Bytes) -> bool {
         let put = Txn::of(Op::put(key.clone(), key));
         let written = self.ask_gateway(node, REQUEST_TIMEOUT, |gateway, context| async move {
-            gateway.write(put, &context).await.is_ok()
+            gateway.transact(put, &context).await.is_ok()
         });
         written.await == Some(true)
     }

@@ -5,10 +5,10 @@ use std::{sync::Arc, time::Duration};
 use sisyphus::{
     config::Config,
     env::{MemDisk, task::Tasks},
-    gateway::{Consistency, Gateway, RangePages, RequestContext},
+    gateway::{Consistency, Gateway, GatewayError, RangePages, RequestContext},
     lifecycle::{founding_member, node_config},
     machine::{Caller, Expiry, KeyRange, KeyValue, Op, Query, Txn},
-    node::{Node, NodeConfig, RequestError},
+    node::{Node, NodeConfig},
     rng::Rng,
     types::Revision,
 };
@@ -78,24 +78,24 @@ impl LoneNode {
         }
     }
 
-    async fn read_all(&self) -> Result<(Vec<KeyValue>, Revision), RequestError> {
+    async fn read_all(&self) -> Result<(Vec<KeyValue>, Revision), GatewayError> {
         let mut pages = RangePages::new(Query::of(KeyRange::all()), Consistency::Linearizable);
-        let mut first = self.gateway.next_page(&mut pages, &self.context()).await?;
+        let mut first = self.gateway.query_page(&mut pages, &self.context()).await?;
         while !pages.is_complete() {
-            let next = self.gateway.next_page(&mut pages, &self.context()).await?;
+            let next = self.gateway.query_page(&mut pages, &self.context()).await?;
             first.page.kvs.extend(next.page.kvs);
         }
         Ok((first.page.kvs, first.revision))
     }
 
     /// Returns the revisions of some writes, and then the first one that watches cannot have yet.
-    async fn write(&self) -> Result<Vec<Revision>, RequestError> {
+    async fn write(&self) -> Result<Vec<Revision>, GatewayError> {
         let mut revisions = Vec::new();
         for _ in 0..WRITES {
             let put = Txn::of(Op::put("a".into(), "restored".into()));
             revisions.push(
                 self.gateway
-                    .write(put, &self.context())
+                    .transact(put, &self.context())
                     .await?
                     .reply
                     .revision,

@@ -8,6 +8,7 @@ use std::{sync::Arc, time::Duration};
 use sisyphus::{
     gateway::SHARD,
     machine::SHARDS_MAX,
+    node::FailureCause,
     types::{NodeId, ShardId},
 };
 use tokio::time::sleep;
@@ -38,16 +39,17 @@ impl World {
     }
 
     /// Returns true if `node` may end its service for this reason because it was outvoted.
-    pub(in crate::world) fn may_be_outvoted(&self, node: NodeId, reason: &str) -> bool {
-        outvoted_shard(reason).is_some_and(|shard| {
-            self.is_beyond() || self.victim().is_some() && !self.originals(shard).contains(&node)
-        })
+    pub(in crate::world) fn may_be_outvoted(&self, node: NodeId, cause: FailureCause) -> bool {
+        let FailureCause::Outvoted(shard) = cause else {
+            return false;
+        };
+        self.is_beyond() || self.victim().is_some() && !self.originals(shard).contains(&node)
     }
 
     /// Records that a node has marked a replica as outvoted, and must not start with its state.
-    pub(in crate::world) fn expect_quarantine(&self, node: NodeId, reason: &str) {
+    pub(in crate::world) fn expect_quarantine(&self, node: NodeId, cause: FailureCause) {
         self.saw("a diverged replica was quarantined");
-        if self.is_sound(node) && outvoted_shard(reason) == Some(SHARD) {
+        if self.is_sound(node) && cause == FailureCause::Outvoted(SHARD) {
             self.monitor.lock().oracles.quarantined(node);
         }
     }
@@ -119,12 +121,4 @@ impl World {
             _ => self.has_right_value(node).await == Ok(true),
         }
     }
-}
-
-/// Returns the shard whose replica a reason calls outvoted, unless the node refuses to start for it.
-fn outvoted_shard(reason: &str) -> Option<ShardId> {
-    let (before, _) = reason.split_once(": this replica was outvoted")?;
-    let (_, number) = before.rsplit_once('s')?;
-    let shard = number.parse().ok().map(ShardId);
-    shard.filter(|_| !reason.starts_with("refuses to start"))
 }

@@ -164,7 +164,7 @@ impl World {
                 let (gateway, key) = (&services.gateway, Bytes::from_static(b"any"));
                 let context = gateway.context(REQUEST_TIMEOUT).for_caller(Caller::Cluster);
                 let query = Query::of(KeyRange::single(key));
-                gateway.read(query, Consistency::Stale(0), &context).await
+                gateway.query(query, Consistency::Stale(0), &context).await
             });
             if let Some(response) = response
                 && let Ok(Ok(reply)) = response.await

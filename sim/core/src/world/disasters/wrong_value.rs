@@ -8,9 +8,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use serde_json::json;
 use sisyphus::{
-    gateway::{Consistency, SHARD},
+    gateway::{Consistency, GatewayError, SHARD},
     machine::{KeyRange, Op, Query, Refusal, Txn},
-    node::RequestError,
     types::NodeId,
 };
 use tokio::time::sleep;
@@ -37,7 +36,7 @@ impl World {
                 let put = Txn::of(Op::put(KEY.into(), VALUE.into()));
                 let written =
                     self.ask_gateway(node, REQUEST_TIMEOUT, |gateway, context| async move {
-                        gateway.write(put, &context).await.is_ok()
+                        gateway.transact(put, &context).await.is_ok()
                     });
                 is_written = written.await == Some(true);
                 if let Some(group) = self.monitor.lock().groups.get_mut(&SHARD) {
@@ -100,14 +99,14 @@ impl World {
         let read = self.ask_gateway(node, REQUEST_TIMEOUT, |gateway, context| async move {
             let mut query = Query::of(KeyRange::single(KEY.into()));
             loop {
-                let read = gateway.read(query.clone(), Consistency::Stale(0), &context);
+                let read = gateway.query(query.clone(), Consistency::Stale(0), &context);
                 let kv = match read.await {
                     Ok(mut reply) => reply
                         .page
                         .kvs
                         .pop()
                         .ok_or_else(|| format!("no key at revision {}", reply.revision))?,
-                    Err(RequestError::Refused(Refusal::BadRevision { .. })) => return Ok(true),
+                    Err(GatewayError::Refused(Refusal::BadRevision { .. })) => return Ok(true),
                     Err(error) => return Err(error.to_string()),
                 };
                 if kv.value != VALUE || kv.version == 1 {

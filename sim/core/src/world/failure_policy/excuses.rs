@@ -3,15 +3,13 @@
 use std::collections::BTreeSet;
 
 use serde_json::json;
-use sisyphus::{lifecycle::StartError, node::Status, types::NodeId};
+use sisyphus::{
+    lifecycle::StartError,
+    node::{self, FailureCause, FailureReason, Node},
+    types::NodeId,
+};
 
 use crate::{disk::BAD_SECTOR, oracle::Violation, trace::EventSource, world::World};
-
-/// The part of a failure's reason that asks to start again on an empty disk.
-const EMPTY_IT: &str = "empty its data directory";
-
-/// A part of the reason of a node that another cluster calls as its member.
-const CALLED_AS_ANOTHER: &str = "as a member that has started on another data directory";
 
 /// An accepted reason to give up, and the consequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,15 +49,19 @@ struct NodeFacts {
 
 impl NodeFacts {
     /// Returns the excuse of a node that gives up for `reason`, or `None` if that is a violation.
-    fn excuse(&self, reason: &str) -> Option<Excuse> {
-        if self.is_returning && reason.contains(EMPTY_IT) {
+    fn excuse(&self, FailureReason { cause, text }: &FailureReason) -> Option<Excuse> {
+        let asks_to_empty = matches!(
+            cause,
+            FailureCause::Dismissed | FailureCause::CalledAsAnother
+        );
+        if self.is_returning && asks_to_empty {
             return Some(Excuse::EmptiedDisk);
         }
         if !self.is_present {
             return Some(Excuse::Removed);
         }
         // It would meet the same sector after every start, although it can repair damage.
-        if reason.contains(BAD_SECTOR) {
+        if text.contains(BAD_SECTOR) {
             return None;
         }
         let failing = self.drive_failed.then_some(Excuse::FailingDrive);
@@ -67,7 +69,7 @@ impl NodeFacts {
             // With a failing drive it starts again: the others may be too few to remove it without its vote.
             return failing.or(Some(Excuse::Removed));
         }
-        match self.names_damage(reason) {
+        match self.names_damage(text) {
             true => Some(Excuse::DamagedData),
             false => failing,
         }
@@ -93,21 +95,23 @@ impl World {
         }
     }
 
-    fn excuse(&self, node: NodeId, reason: &str) -> Option<Excuse> {
+    fn excuse(&self, node: NodeId, reason: &FailureReason) -> Option<Excuse> {
         if self.is_removed_pod(node) {
             return Some(Excuse::RemovedPod);
         }
-        if reason.contains(CALLED_AS_ANOTHER) && self.with_node(node, |state| state.seemed_wiped) {
+        if reason.cause == FailureCause::CalledAsAnother
+            && self.with_node(node, |state| state.seemed_wiped)
+        {
             return Some(Excuse::GivesWay);
         }
-        match self.may_be_outvoted(node, reason) && self.is_present(node) {
+        match self.may_be_outvoted(node, reason.cause) && self.is_present(node) {
             true => Some(Excuse::Quarantine),
             false => self.facts(node).excuse(reason),
         }
     }
 
     /// Handles a process that cannot continue: a violation, unless it has an excuse. Then its operator reacts.
-    pub(in crate::world) fn process_failed(&self, node: NodeId, reason: &str) {
+    pub(in crate::world) fn process_failed(&self, node: NodeId, reason: &FailureReason) {
         match self.excuse(node, reason) {
             Some(Excuse::Removed) => {}
             Some(Excuse::DamagedData) => self.retire(node),
@@ -125,16 +129,21 @@ impl World {
 
     /// Handles a process whose node does not start.
     pub(in crate::world) fn start_failed(&self, node: NodeId, error: &StartError) {
-        match error {
-            StartError::Join { .. } => self.start_later(node),
-            _ => self.process_failed(node, &format!("refuses to start: {error}")),
-        }
+        let cause = match error {
+            StartError::Join { .. } => return self.start_later(node),
+            StartError::Node {
+                error: node::StartError::Removed(_) | node::StartError::Dismissed(_),
+                ..
+            } => FailureCause::Dismissed,
+            _ => FailureCause::Other,
+        };
+        self.process_failed(node, &cause.because(format!("refuses to start: {error}")));
     }
 
     /// Handles a node or a data replica that starts again to repair itself: a violation, unless it has an excuse.
-    pub(in crate::world) fn process_repairs(&self, node: NodeId, reason: &str) {
+    pub(in crate::world) fn process_repairs(&self, node: NodeId, reason: &FailureReason) {
         match self.excuse(node, reason) {
-            Some(Excuse::Quarantine) => self.expect_quarantine(node, reason),
+            Some(Excuse::Quarantine) => self.expect_quarantine(node, reason.cause),
             Some(_) => {}
             None => self.report(Violation::new(
                 "PAN",
@@ -145,9 +154,8 @@ impl World {
 
     /// Returns the violation of a running node that stopped serving without an excuse. With an excuse, the
     /// consequence follows when its process ends.
-    pub(crate) fn unexcused_failure(&self, status: &Status) -> Option<Violation> {
-        let reason = status.failure.as_ref()?;
-        let node = status.node;
+    pub(crate) fn unexcused_failure(&self, server: &Node) -> Option<Violation> {
+        let (node, reason) = (server.id(), &server.failure().typed_reason()?);
         let is_excused = self.excuse(node, reason).is_some();
         let violation = || Violation::new("PAN", format!("{node} has stopped serving: {reason}"));
         (!is_excused).then(violation)
@@ -207,6 +215,10 @@ mod tests {
 
     const DAMAGED: &str = "log/7";
 
+    fn other(text: &str) -> FailureReason {
+        text.to_owned().into()
+    }
+
     fn member() -> NodeFacts {
         NodeFacts {
             is_present: true,
@@ -216,9 +228,9 @@ mod tests {
 
     #[test]
     fn a_healthy_member_has_no_excuse() {
-        assert_eq!(member().excuse("panicked"), None);
+        assert_eq!(member().excuse(&other("panicked")), None);
         assert_eq!(
-            NodeFacts::default().excuse("panicked"),
+            NodeFacts::default().excuse(&other("panicked")),
             Some(Excuse::Removed)
         );
     }
@@ -231,32 +243,35 @@ mod tests {
             ..member()
         };
         assert_eq!(
-            facts.excuse("log/7: bad checksum"),
+            facts.excuse(&other("log/7: bad checksum")),
             Some(Excuse::DamagedData)
         );
-        assert_eq!(facts.excuse("log/8: bad checksum"), None);
-        assert_eq!(facts.excuse(&format!("read log/7: {BAD_SECTOR}")), None);
+        assert_eq!(facts.excuse(&other("log/8: bad checksum")), None);
+        assert_eq!(
+            facts.excuse(&other(&format!("read log/7: {BAD_SECTOR}"))),
+            None
+        );
         let drive_failed = true;
         let facts = NodeFacts {
             drive_failed,
             ..facts
         };
         assert_eq!(
-            facts.excuse("log/8: bad checksum"),
+            facts.excuse(&other("log/8: bad checksum")),
             Some(Excuse::FailingDrive)
         );
     }
 
     #[test]
     fn a_node_on_an_emptied_disk_may_ask_to_empty_it_again() {
-        let reason = "refused: empty its data directory";
+        let reason = &FailureCause::Dismissed.because("refused".to_owned());
         let facts = NodeFacts {
             is_leaving: true,
             is_returning: true,
             ..member()
         };
         assert_eq!(facts.excuse(reason), Some(Excuse::EmptiedDisk));
-        assert_eq!(facts.excuse("panicked"), None);
+        assert_eq!(facts.excuse(&other("panicked")), None);
         assert_eq!(member().excuse(reason), None);
     }
 }

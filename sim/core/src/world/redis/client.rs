@@ -208,7 +208,7 @@ impl StringClient {
         let query = Query::of(KeyRange::single(Bytes::copy_from_slice(key.as_bytes())));
         let read = self.ask(|gateway, context| async move {
             gateway
-                .read(query, Consistency::Linearizable, &context)
+                .query(query, Consistency::Linearizable, &context)
                 .await
         });
         Some(read.await?.ok()?.page.kvs.pop())

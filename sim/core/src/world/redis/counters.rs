@@ -1,8 +1,8 @@
 //! Counters that are raised by commands, scripts, transactions and etcd clients, and two accounts whose sum is 0.
 
 use sisyphus::{
+    gateway::GatewayError,
     machine::{Compare, KeyValue, Op, Relation, Target, Txn},
-    node::RequestError,
     types::Index,
 };
 
@@ -167,11 +167,11 @@ impl StringClient {
         };
         let mut used = self.begin(&key, 1);
         let written =
-            self.ask(|gateway, context| async move { gateway.write(txn, &context).await });
+            self.ask(|gateway, context| async move { gateway.transact(txn, &context).await });
         let reply = match written.await {
             Some(Ok(written)) if written.reply.succeeded => RedisReply::Text(value.to_string()),
             // All front ends report both as an unknown outcome.
-            Some(Err(RequestError::Unknown(_) | RequestError::Failed(_))) | None => return Ok(()),
+            Some(Err(GatewayError::Unknown(_) | GatewayError::Failed(_))) | None => return Ok(()),
             Some(_) => RedisReply::Error("TRYAGAIN".to_owned()),
         };
         self.judge(&mut used, "a transaction of etcd's API", &reply)

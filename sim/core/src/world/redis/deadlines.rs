@@ -122,7 +122,7 @@ impl StringClient {
 async fn deadline_ms(gateway: &Gateway, context: &RequestContext) -> Option<u64> {
     let query = Query::of(KeyRange::single(KEY.into()));
     let read = gateway
-        .read(query, Consistency::Linearizable, context)
+        .query(query, Consistency::Linearizable, context)
         .await;
     let kv = read.ok()?.page.kvs.pop();
     let expiry = kv.and_then(|kv| Expiry::of(kv.lease));

@@ -246,7 +246,7 @@ impl StringClient {
     async fn compact_history(&mut self) {
         let put = Txn::of(Op::put("%stamp".into(), "1".into()));
         let written =
-            self.ask(|gateway, context| async move { gateway.write(put, &context).await });
+            self.ask(|gateway, context| async move { gateway.transact(put, &context).await });
         let Some(Ok(written)) = written.await else {
             return;
         };

@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use sisyphus::{
-    gateway::SHARD,
+    gateway::{GatewayError, SHARD},
     machine::{Access, AuthChange, AuthError, Permission, ROOT, Refusal},
-    node::RequestError,
     types::{RequestId, WriteIdentity},
 };
 use tokio::time::sleep;
@@ -110,11 +109,11 @@ impl StringClient {
             let change = change.clone();
             let changed = self.ask(|gateway, context| async move {
                 let context = context.identified_by(Some(identity));
-                gateway.change_users(change, &context).await
+                gateway.change_auth(change, &context).await
             });
             match changed.await {
                 Some(Ok(_)) => return Ok(()),
-                Some(Err(RequestError::Refused(refusal))) => return Err(refusal),
+                Some(Err(GatewayError::Refused(refusal))) => return Err(refusal),
                 _ => {}
             }
         }

@@ -50,7 +50,7 @@ impl StringClient {
         });
         let asked = self.connect(|mut session, gateway| async move {
             let context = gateway.context(COMMAND_TIMEOUT).for_caller(Caller::Cluster);
-            let read = gateway.read_whole(query, Consistency::Linearizable, &context);
+            let read = gateway.query_whole(query, Consistency::Linearizable, &context);
             let kvs = read.await.ok()?.page.kvs;
             let Expiry::At(last_ms) = Expiry::of(kvs.iter().map(|kv| kv.lease).max()?)? else {
                 return None;
