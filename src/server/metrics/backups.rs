@@ -2,7 +2,7 @@
 
 use prometheus_client::metrics::{counter::Counter, gauge::Gauge};
 
-use super::Metrics;
+use super::{Metrics, encode::register};
 use crate::config::BackupSchedule;
 
 /// The metrics of scheduled backups. They exist only if there is a schedule, so that an alert does not fire without one.
@@ -22,28 +22,22 @@ impl Metrics {
         let (metrics, interval) = (BackupMetrics::default(), Gauge::<i64>::default());
         interval.set((schedule.every_ms / 1_000).cast_signed());
         let mut registry = self.registry.write();
-        registry.register(
-            "sisyphus_backup_interval_seconds",
-            "Time between two scheduled backups",
-            interval,
-        );
-        if schedule.archive_log {
-            registry.register(
-                "sisyphus_backup_log_timestamp_seconds",
-                "Time up to which this node has archived all changes as the leader, in seconds since 1970",
-                metrics.log.clone(),
-            );
+        register! { registry;
+            /// Time between two scheduled backups
+            "sisyphus_backup_interval_seconds" = interval;
         }
-        registry.register(
-            "sisyphus_backup_latest_timestamp_seconds",
-            "Time of the latest complete backup in seconds since 1970, 0 if there is none",
-            metrics.latest.clone(),
-        );
-        registry.register(
-            "sisyphus_backup_failures",
-            "Backups, and attempts to archive the log, that have failed on this node",
-            metrics.failures.clone(),
-        );
+        if schedule.archive_log {
+            register! { registry;
+                /// Time up to which this node has archived all changes as the leader, in seconds since 1970
+                "sisyphus_backup_log_timestamp_seconds" = metrics.log.clone();
+            }
+        }
+        register! { registry;
+            /// Time of the latest complete backup in seconds since 1970, 0 if there is none
+            "sisyphus_backup_latest_timestamp_seconds" = metrics.latest.clone();
+            /// Backups, and attempts to archive the log, that have failed on this node
+            "sisyphus_backup_failures" = metrics.failures.clone();
+        }
         metrics
     }
 }

@@ -9,10 +9,7 @@ use prometheus_client::{
     metrics::MetricType,
 };
 
-use super::{
-    encode::{counter, gauge},
-    network::etcd_id,
-};
+use super::{encode::encode, network::etcd_id};
 use crate::{
     node::{FollowerStatus, ShardStatus, Status},
     raft::RoleName,
@@ -26,29 +23,15 @@ pub(super) fn encode(
     encoder: &mut DescriptorEncoder<'_>,
 ) -> fmt::Result {
     server(status, shard, encoder)?;
-    for (name, help, value) in [
-        (
-            "etcd_server_leader_changes_seen",
-            "Leader changes that this process has seen",
-            shard.raft.leader_changes,
-        ),
-        (
-            "etcd_server_proposals_committed",
-            "Commit index",
-            shard.raft.commit,
-        ),
-        (
-            "etcd_server_proposals_applied",
-            "Index of the last applied entry",
-            shard.raft.applied,
-        ),
-        (
-            "etcd_server_proposals_failed",
-            "Writes that failed on this node, or whose outcome is unknown",
-            failed_writes,
-        ),
-    ] {
-        counter(encoder, name, help, value)?;
+    encode! { encoder;
+        /// Leader changes that this process has seen
+        counter "etcd_server_leader_changes_seen" = shard.raft.leader_changes;
+        /// Commit index
+        counter "etcd_server_proposals_committed" = shard.raft.commit;
+        /// Index of the last applied entry
+        counter "etcd_server_proposals_applied" = shard.raft.applied;
+        /// Writes that failed on this node, or whose outcome is unknown
+        counter "etcd_server_proposals_failed" = failed_writes;
     }
     round_trips(shard, encoder)
 }
@@ -60,57 +43,30 @@ fn server(
 ) -> fmt::Result {
     let membership = &shard.roster.membership;
     let bytes = shard.lsm.bytes();
-    for (name, help, value) in [
-        (
-            "etcd_server_is_leader",
-            "1 if this node leads",
-            (shard.raft.role == RoleName::Leader).into(),
-        ),
-        (
-            "etcd_server_is_learner",
-            "1 if this node does not vote",
-            membership
-                .true_learners()
-                .any(|(id, _)| id == status.node)
-                .into(),
-        ),
-        (
-            "etcd_server_proposals_pending",
-            "Writes that are not committed yet",
-            shard.raft.pending,
-        ),
-        (
-            "etcd_mvcc_db_total_size_in_bytes",
-            "Size of the data",
-            bytes,
-        ),
-        (
-            "etcd_mvcc_db_total_size_in_use_in_bytes",
-            "Size of the data",
-            bytes,
-        ),
-        (
-            "etcd_debugging_mvcc_current_revision",
-            "Current revision of the store",
-            shard.revision,
-        ),
-        (
-            "etcd_debugging_mvcc_compact_revision",
-            "Oldest revision that can be read",
-            shard.compacted,
-        ),
-    ] {
-        gauge(encoder, name, help, value)?;
+    encode! { encoder;
+        /// 1 if this node leads
+        gauge "etcd_server_is_leader" = u64::from(shard.raft.role == RoleName::Leader);
+        /// 1 if this node does not vote
+        gauge "etcd_server_is_learner" = u64::from(membership.true_learners().any(|(id, _)| id == status.node));
+        /// Writes that are not committed yet
+        gauge "etcd_server_proposals_pending" = shard.raft.pending;
+        /// Size of the data
+        gauge "etcd_mvcc_db_total_size_in_bytes" = bytes;
+        /// Size of the data
+        gauge "etcd_mvcc_db_total_size_in_use_in_bytes" = bytes;
+        /// Current revision of the store
+        gauge "etcd_debugging_mvcc_current_revision" = shard.revision;
+        /// Oldest revision that can be read
+        gauge "etcd_debugging_mvcc_compact_revision" = shard.compacted;
     }
     let Some(free_bytes) = status.disk.free_bytes else {
         return Ok(());
     };
-    gauge(
-        encoder,
-        "etcd_server_quota_backend_bytes",
-        "Size of the data at which puts are refused: the present size, and the free space without the reserve",
-        bytes + free_bytes.saturating_sub(status.disk.reserve_bytes),
-    )
+    encode! { encoder;
+        /// Size of the data at which puts are refused: the present size, and the free space without the reserve
+        gauge "etcd_server_quota_backend_bytes" = bytes + free_bytes.saturating_sub(status.disk.reserve_bytes);
+    }
+    Ok(())
 }
 
 /// Encodes the round trips of heartbeats, which only a leader has.

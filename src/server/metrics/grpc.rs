@@ -21,7 +21,7 @@ use prometheus_client::{
 };
 use tonic::{Code, Status, body::Body, codegen::http::HeaderMap};
 
-use super::{Metrics, latencies, requests::RequestMetrics};
+use super::{Metrics, encode::register, latencies, requests::RequestMetrics};
 use crate::json::{METHODS, grpc_method};
 
 /// The number of gRPC codes.
@@ -41,7 +41,7 @@ struct CodeLabels {
     grpc_type: &'static str,
     grpc_service: &'static str,
     grpc_method: &'static str,
-    grpc_code: &'static str,
+    grpc_code: String,
 }
 
 /// The metrics of all methods.
@@ -97,17 +97,14 @@ impl GrpcMetrics {
             durations: Family::new_with_constructor(latencies),
             methods: methods.collect(),
         };
-        registry.register("grpc_server_started", "gRPC calls that have begun", started);
-        registry.register(
-            "grpc_server_handled",
-            "gRPC calls that have ended, by code",
-            handled,
-        );
-        registry.register(
-            "grpc_server_handling_seconds",
-            "Duration of gRPC calls",
-            metrics.durations.clone(),
-        );
+        register! { registry;
+            /// gRPC calls that have begun
+            "grpc_server_started" = started;
+            /// gRPC calls that have ended, by code
+            "grpc_server_handled" = handled;
+            /// Duration of gRPC calls
+            "grpc_server_handling_seconds" = metrics.durations.clone();
+        }
         metrics
     }
 
@@ -277,24 +274,10 @@ fn grpc_result(code: Code) -> &'static str {
 }
 
 /// Returns the name of a code in etcd's metrics.
-fn code_name(code: Code) -> &'static str {
+fn code_name(code: Code) -> String {
     match code {
-        Code::Ok => "OK",
-        Code::Cancelled => "Canceled",
-        Code::Unknown => "Unknown",
-        Code::InvalidArgument => "InvalidArgument",
-        Code::DeadlineExceeded => "DeadlineExceeded",
-        Code::NotFound => "NotFound",
-        Code::AlreadyExists => "AlreadyExists",
-        Code::PermissionDenied => "PermissionDenied",
-        Code::ResourceExhausted => "ResourceExhausted",
-        Code::FailedPrecondition => "FailedPrecondition",
-        Code::Aborted => "Aborted",
-        Code::OutOfRange => "OutOfRange",
-        Code::Unimplemented => "Unimplemented",
-        Code::Internal => "Internal",
-        Code::Unavailable => "Unavailable",
-        Code::DataLoss => "DataLoss",
-        Code::Unauthenticated => "Unauthenticated",
+        Code::Ok => "OK".to_owned(),
+        Code::Cancelled => "Canceled".to_owned(),
+        _ => format!("{code:?}"),
     }
 }

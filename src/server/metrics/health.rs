@@ -7,7 +7,7 @@ use prometheus_client::{
     metrics::{MetricType, gauge::ConstGauge},
 };
 
-use super::encode::gauges;
+use super::encode::encode;
 use crate::gateway::health::{FindingKind, HealthReport, ProcessFacts};
 
 /// Encodes a report, the node's ceilings, and the ends of its certificates.
@@ -25,40 +25,17 @@ pub(super) fn encode(
         let count = ConstGauge::new(findings.count() as u64);
         count.encode(metric.encode_family(&labels)?)?;
     }
-    gauges(
-        encoder,
-        (
-            "sisyphus_shard_silent_voters",
-            "Voters of the shard that this node does not hear",
-        ),
-        "shard",
-        (report.shards.iter()).map(|it| (it.shard, it.silent.len() as u64)),
-    )?;
     let ceilings = || process.ceilings.iter();
-    gauges(
-        encoder,
-        (
-            "sisyphus_ceiling_used",
-            "Amount of something that has a limit",
-        ),
-        "ceiling",
-        ceilings().map(|it| (it.name, it.used)),
-    )?;
-    gauges(
-        encoder,
-        (
-            "sisyphus_ceiling_limit",
-            "Amount beyond which this node refuses more",
-        ),
-        "ceiling",
-        ceilings().map(|it| (it.name, it.limit)),
-    )?;
     let first_end = process.certificates.iter().map(|it| it.expires_s).min();
-    let metric = encoder.encode_descriptor(
-        "sisyphus_certificate_expiry_timestamp_seconds",
-        "Time at which the first of this node's certificates expires, in seconds since 1970; 0 without certificates",
-        None,
-        MetricType::Gauge,
-    )?;
-    ConstGauge::new(first_end.unwrap_or(0)).encode(metric)
+    encode! { encoder;
+        /// Voters of the shard that this node does not hear
+        gauges "sisyphus_shard_silent_voters" = ("shard", (report.shards.iter()).map(|it| (it.shard, it.silent.len() as u64)));
+        /// Amount of something that has a limit
+        gauges "sisyphus_ceiling_used" = ("ceiling", ceilings().map(|it| (it.name, it.used)));
+        /// Amount beyond which this node refuses more
+        gauges "sisyphus_ceiling_limit" = ("ceiling", ceilings().map(|it| (it.name, it.limit)));
+        /// Time at which the first of this node's certificates expires, in seconds since 1970; 0 without certificates
+        gauge "sisyphus_certificate_expiry_timestamp_seconds" = first_end.unwrap_or(0);
+    }
+    Ok(())
 }

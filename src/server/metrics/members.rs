@@ -4,7 +4,7 @@ use std::fmt;
 
 use prometheus_client::encoding::DescriptorEncoder;
 
-use super::encode::{gauge, gauges};
+use super::encode::encode;
 use crate::{
     node::{FollowerStatus, ShardStatus},
     raft::RoleName,
@@ -14,18 +14,12 @@ use crate::{
 /// Encodes the membership of a shard.
 pub(super) fn encode(shard: &ShardStatus, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     let membership = &shard.roster.membership;
-    gauge(
-        encoder,
-        "sisyphus_voters",
-        "Members whose votes count, whether they run or not",
-        membership.voters.len() as u64,
-    )?;
-    gauge(
-        encoder,
-        "sisyphus_learners",
-        "Members that receive all data and do not vote",
-        membership.learners.len() as u64,
-    )?;
+    encode! { encoder;
+        /// Members whose votes count, whether they run or not
+        gauge "sisyphus_voters" = membership.voters.len() as u64;
+        /// Members that receive all data and do not vote
+        gauge "sisyphus_learners" = membership.learners.len() as u64;
+    }
     if shard.raft.role != RoleName::Leader {
         return Ok(());
     }
@@ -34,12 +28,10 @@ pub(super) fn encode(shard: &ShardStatus, encoder: &mut DescriptorEncoder<'_>) -
         follower.is_some_and(|follower| !follower.is_reachable)
     };
     let silent = membership.voters.iter().filter(|id| is_silent(id));
-    gauge(
-        encoder,
-        "sisyphus_unreachable_voters",
-        "Voters that do not answer this leader",
-        silent.count() as u64,
-    )?;
+    encode! { encoder;
+        /// Voters that do not answer this leader
+        gauge "sisyphus_unreachable_voters" = silent.count() as u64;
+    }
     let followers = |value: fn(&FollowerStatus) -> Option<u64>| {
         shard.followers.iter().filter_map(move |(id, follower)| {
             let member = shard.roster.members.get(*id);
@@ -48,22 +40,11 @@ pub(super) fn encode(shard: &ShardStatus, encoder: &mut DescriptorEncoder<'_>) -
             Some((name.unwrap_or_else(|| id.to_string()), value(follower)?))
         })
     };
-    gauges(
-        encoder,
-        (
-            "sisyphus_member_reachable",
-            "1 if the member answers this leader",
-        ),
-        "member",
-        followers(|follower| Some(follower.is_reachable.into())),
-    )?;
-    gauges(
-        encoder,
-        (
-            "sisyphus_member_lag_entries",
-            "Entries in the log of this leader that the member has not confirmed; absent while that is unknown",
-        ),
-        "member",
-        followers(FollowerStatus::known_lag),
-    )
+    encode! { encoder;
+        /// 1 if the member answers this leader
+        gauges "sisyphus_member_reachable" = ("member", followers(|follower| Some(follower.is_reachable.into())));
+        /// Entries in the log of this leader that the member has not confirmed; absent while that is unknown
+        gauges "sisyphus_member_lag_entries" = ("member", followers(FollowerStatus::known_lag));
+    }
+    Ok(())
 }

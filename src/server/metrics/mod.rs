@@ -41,15 +41,14 @@ mod tally;
 use std::sync::Arc;
 
 use prometheus_client::{
-    encoding::text::encode,
+    encoding::text,
     metrics::{counter::Counter, family::Family, histogram::Histogram},
     registry::Registry,
 };
 
-pub use self::{backups::BackupMetrics, grpc::GrpcCall};
-pub(crate) use self::{disk::RecentSyncs, tally::RequestCounts};
 use self::{
     disk::{FsyncDurations, MeasuredDisk},
+    encode::register,
     grpc::GrpcMetrics,
     network::{ClientCollector, PeerCollector},
     process::ProcessCollector,
@@ -62,6 +61,9 @@ use crate::{
     gateway::Gateway,
     peers::PeerTraffic,
 };
+
+pub use self::{backups::BackupMetrics, grpc::GrpcCall};
+pub(crate) use self::{disk::RecentSyncs, tally::RequestCounts};
 
 /// Upper bounds of the latency buckets, in seconds: from a read served from memory to a deadline.
 pub(crate) const LATENCY_BUCKETS: [f64; 16] = [
@@ -100,26 +102,16 @@ impl Metrics {
             clock,
             registry: parking_lot::RwLock::default(),
         };
-        registry.register(
-            "sisyphus_requests",
-            "Requests by protocol, operation and result (ok, refused, failed)",
-            metrics.requests.clone(),
-        );
-        registry.register(
-            "sisyphus_request_duration_seconds",
-            "Duration of requests",
-            metrics.request_duration.clone(),
-        );
-        registry.register(
-            "http_requests",
-            "HTTP requests by method, route and status",
-            metrics.http_requests.clone(),
-        );
-        registry.register(
-            "http_request_duration_seconds",
-            "Duration of HTTP requests",
-            metrics.http_duration.clone(),
-        );
+        register! { registry;
+            /// Requests by protocol, operation and result (ok, refused, failed)
+            "sisyphus_requests" = metrics.requests.clone();
+            /// Duration of requests
+            "sisyphus_request_duration_seconds" = metrics.request_duration.clone();
+            /// HTTP requests by method, route and status
+            "http_requests" = metrics.http_requests.clone();
+            /// Duration of HTTP requests
+            "http_request_duration_seconds" = metrics.http_duration.clone();
+        }
         registry.register_collector(Box::new(ProcessCollector));
         *metrics.registry.write() = registry;
         metrics
@@ -132,7 +124,11 @@ impl Metrics {
 
     /// Does the same for a process that has certificates or takes backups.
     pub(super) fn collect_health(&self, gateway: Gateway, cluster: String, process: ProcessHealth) {
-        let state = state::StateCollector::new(gateway, cluster, process);
+        let state = state::StateCollector {
+            gateway,
+            cluster,
+            process,
+        };
         self.registry.write().register_collector(Box::new(state));
     }
 
@@ -167,7 +163,7 @@ impl Metrics {
     /// Encodes all metrics in the OpenMetrics text format.
     pub fn render(&self) -> String {
         let mut out = String::new();
-        encode(&mut out, &self.registry.read()).expect("writing to a string does not fail");
+        text::encode(&mut out, &self.registry.read()).expect("writing to a string does not fail");
         out
     }
 
@@ -198,24 +194,13 @@ fn fsync_durations(registry: &mut Registry, clock: &Clock) -> FsyncDurations {
         recent: Arc::new(RecentSyncs::new(clock.clone())),
     };
     former::register_syncs(registry, fsync.all.clone());
-    for (name, help, histogram) in [
-        (
-            "etcd_disk_wal_fsync_duration_seconds",
-            "Duration of fsync calls for the Raft log",
-            &fsync.log,
-        ),
-        (
-            "etcd_disk_backend_commit_duration_seconds",
-            "Duration of fsync calls for tables",
-            &fsync.tables,
-        ),
-    ] {
-        registry.register(name, help, histogram.clone());
+    register! { registry;
+        /// Duration of fsync calls for the Raft log
+        "etcd_disk_wal_fsync_duration_seconds" = fsync.log.clone();
+        /// Duration of fsync calls for tables
+        "etcd_disk_backend_commit_duration_seconds" = fsync.tables.clone();
+        /// Duration of fsync calls, by files: those of the log, or tables
+        "sisyphus_fsync_duration_seconds" = durations;
     }
-    registry.register(
-        "sisyphus_fsync_duration_seconds",
-        "Duration of fsync calls, by files: those of the log, or tables",
-        durations,
-    );
     fsync
 }

@@ -2,13 +2,9 @@
 
 use std::fmt;
 
-use prometheus_client::{
-    collector::Collector,
-    encoding::{DescriptorEncoder, EncodeMetric},
-    metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
-};
+use prometheus_client::{collector::Collector, encoding::DescriptorEncoder};
 
-use super::encode::gauge;
+use super::encode::encode;
 use crate::env::ProcessUsage;
 
 /// Measures the process at each scrape.
@@ -17,51 +13,25 @@ pub(super) struct ProcessCollector;
 
 impl Collector for ProcessCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let encoder = &mut encoder;
         let Some(usage) = ProcessUsage::measure() else {
             return Ok(());
         };
-        let cpu = encoder.encode_descriptor(
-            "process_cpu_seconds",
-            "CPU time of the process",
-            None,
-            MetricType::Counter,
-        )?;
-        ConstCounter::new(usage.cpu_seconds).encode(cpu)?;
-        let started = encoder.encode_descriptor(
-            "process_start_time_seconds",
-            "Start of the process, in seconds since 1970",
-            None,
-            MetricType::Gauge,
-        )?;
-        ConstGauge::new(usage.started_seconds).encode(started)?;
-        for (name, help, value) in [
-            (
-                "process_resident_memory_bytes",
-                "Memory of the process that is present in RAM",
-                usage.resident_bytes,
-            ),
-            (
-                "process_virtual_memory_bytes",
-                "Address space of the process",
-                usage.virtual_bytes,
-            ),
-            (
-                "process_open_fds",
-                "Open files and sockets of the process",
-                usage.open_files,
-            ),
-            (
-                "process_max_fds",
-                "Files and sockets that the process may open",
-                usage.open_files_max,
-            ),
-            (
-                "sisyphus_memory_limit_bytes",
-                "Memory that the process may use: the limit of its container, or the memory of the machine",
-                usage.memory_limit_bytes,
-            ),
-        ] {
-            gauge(&mut encoder, name, help, value)?;
+        encode! { encoder;
+            /// CPU time of the process
+            counter "process_cpu_seconds" = usage.cpu_seconds;
+            /// Start of the process, in seconds since 1970
+            gauge "process_start_time_seconds" = usage.started_seconds;
+            /// Memory of the process that is present in RAM
+            gauge "process_resident_memory_bytes" = usage.resident_bytes;
+            /// Address space of the process
+            gauge "process_virtual_memory_bytes" = usage.virtual_bytes;
+            /// Open files and sockets of the process
+            gauge "process_open_fds" = usage.open_files;
+            /// Files and sockets that the process may open
+            gauge "process_max_fds" = usage.open_files_max;
+            /// Memory that the process may use: the limit of its container, or the memory of the machine
+            gauge "sisyphus_memory_limit_bytes" = usage.memory_limit_bytes;
         }
         Ok(())
     }
