@@ -36,19 +36,9 @@ pub struct RedisDatabase {
     prefix: Bytes,
 }
 
-/// Returns the stored keys that begin with a prefix.
-fn keys_with(prefix: &[u8]) -> KeyRange {
-    let end = match prefix.iter().rposition(|byte| *byte < u8::MAX) {
-        Some(last) => RangeEnd::Before([&prefix[..last], &[prefix[last] + 1]].concat().into()),
-        None => RangeEnd::Unbounded,
-    };
-    let start = Bytes::copy_from_slice(prefix).max(KeyRange::all().start);
-    KeyRange { start, end }
-}
-
 /// Returns the stored keys of all databases from 1 on.
 pub(crate) fn numbered_keys() -> KeyRange {
-    keys_with(NUMBERED.as_bytes())
+    KeyRange::with_prefix(NUMBERED.as_bytes())
 }
 
 impl RedisDatabase {
@@ -126,7 +116,7 @@ impl RedisDatabase {
     /// Returns the stored keys that it lists, and whose names have this beginning. The ranges are ascending.
     pub(crate) fn ranges(&self, beginning: &[u8]) -> Vec<KeyRange> {
         let prefix = [&self.prefix[..], beginning].concat();
-        let all = keys_with(&prefix);
+        let all = KeyRange::with_prefix(&prefix);
         if !self.lists(&prefix) {
             return Vec::new();
         }

@@ -11,7 +11,7 @@ use sisyphus_input::count_of;
 use tonic::{Code, Streaming, metadata::MetadataValue};
 
 use super::{
-    CommandError, CommandResult, NO, UNKNOWN, USAGE,
+    ClusterSession, CommandError, CommandResult, NO, UNKNOWN, USAGE,
     endpoints::Endpoints,
     output::{Output, table},
     restore::{self, RestoreArgs},
@@ -24,7 +24,6 @@ use crate::{
         time_text,
     },
     cli::progress::ForegroundBar,
-    client::Connections,
     env::{Clock, task::timeout},
     migration::ImportError,
     proto::etcdserverpb::{
@@ -104,35 +103,31 @@ impl From<BackupError> for CommandError {
             }
             _ => NO,
         };
-        let message = error.to_string();
-        CommandError { code, message }
+        CommandError::new(code, error.to_string())
     }
 }
 
 impl From<ImportError> for CommandError {
     fn from(error: ImportError) -> CommandError {
-        let (code, message) = match error {
-            ImportError::Node(_) => (USAGE, error.to_string()),
+        match error {
+            ImportError::Node(_) => CommandError::usage(error.to_string()),
             // The usual text names a flag of `sisyphus import`.
-            ImportError::NoChecksum => (
-                NO,
-                "the snapshot is incomplete: use another backup".to_owned(),
-            ),
-            _ => (NO, error.to_string()),
-        };
-        CommandError { code, message }
+            ImportError::NoChecksum => {
+                CommandError::new(NO, "the snapshot is incomplete: use another backup")
+            }
+            _ => CommandError::new(NO, error.to_string()),
+        }
     }
 }
 
 pub(super) async fn run(
-    connections: &Connections,
-    within: Duration,
+    session: &ClusterSession,
     command: BackupCommand,
     output: &Output,
 ) -> CommandResult {
     match command {
         BackupCommand::Save(args) => match &args.survivor[..] {
-            [] => Box::pin(save(connections, within, &args, output)).await,
+            [] => Box::pin(save(session, &args, output)).await,
             dirs => Box::pin(survivors::save(&args.place.place, dirs, output)).await,
         },
         BackupCommand::List(args) => list(&args, output).await,
@@ -141,14 +136,9 @@ pub(super) async fn run(
     }
 }
 
-async fn save(
-    connections: &Connections,
-    within: Duration,
-    args: &SaveArgs,
-    output: &Output,
-) -> CommandResult {
+async fn save(session: &ClusterSession, args: &SaveArgs, output: &Output) -> CommandResult {
     let store = BackupStore::open(&args.place.place)?;
-    let mut endpoints = Endpoints::new(connections, within);
+    let mut endpoints = Endpoints::new(session);
     let mut snapshots = 1;
     let (backup, cluster) = loop {
         let mut waited_us = 0;
@@ -176,8 +166,7 @@ async fn save(
             count_of(deleted, "older one")
         ));
     }
-    output.answer(&text, &json!({ "name": name, "manifest": manifest }))?;
-    Ok(0)
+    output.success(&text, &json!({ "name": name, "manifest": manifest }))
 }
 
 /// Writes the parts of a backup. Returns it, and the id of the cluster. Sets `waited_us` to the longest wait for the store.
@@ -307,8 +296,7 @@ async fn list(args: &PlaceArgs, output: &Output) -> CommandResult {
         "changes until",
         "state",
     ];
-    output.answer(&table(&head, &rows), &values.into())?;
-    Ok(0)
+    output.success(&table(&head, &rows), &values.into())
 }
 
 async fn check(

@@ -7,7 +7,6 @@
 use std::{
     io,
     path::{Path, PathBuf},
-    time::Duration,
 };
 
 use bytes::Bytes;
@@ -18,14 +17,10 @@ use serde_json::{Value, json};
 use sisyphus_input::count_of;
 
 use super::{
-    CommandError, CommandResult, files,
-    inspect::first_page,
+    ClusterSession, CommandError, CommandResult, files,
     output::{Output, print_error},
 };
-use crate::{
-    client::{ClientError, Connections},
-    env::Clock,
-};
+use crate::{client::ClientError, env::Clock};
 
 /// The folder in the archive.
 const FOLDER: &str = "sisyphus-debug";
@@ -60,21 +55,20 @@ pub(super) struct BundleArgs {
 type BundleFile = (String, Result<Bytes, String>);
 
 pub(super) async fn run(
-    connections: &Connections,
-    within: Duration,
+    session: &ClusterSession,
     args: &BundleArgs,
     output: &Output,
 ) -> CommandResult {
-    let status = first_page(connections, "/v1/status", false, within).await?;
+    let status = session.first_page("/v1/status", false).await?;
     let members = member_ids(&status);
     let of_members = members.iter().map(|id| {
         let path = format!("/v1/members/{id}/");
         let folder = format!("member-{id}/");
-        collect(connections, within, path, folder, &MEMBER_REPORTS)
+        collect(session, path, folder, &MEMBER_REPORTS)
     });
     let path = "/v1/".to_owned();
     let folder = String::new();
-    let of_cluster = collect(connections, within, path, folder, &CLUSTER_REPORTS);
+    let of_cluster = collect(session, path, folder, &CLUSTER_REPORTS);
     let all = join_all([of_cluster].into_iter().chain(of_members)).await;
     let mut present = Vec::new();
     let mut missing = Vec::new();
@@ -98,8 +92,7 @@ pub(super) async fn run(
         count => format!(", with {} missing", count_of(count, "report")),
     };
     let text = format!("wrote {file} for {members}{gaps}; it has no keys, values or secrets");
-    output.answer(&text, &json!({ "file": file, "missing": missing }))?;
-    Ok(0)
+    output.success(&text, &json!({ "file": file, "missing": missing }))
 }
 
 /// Returns the members in the status of a node, and that node itself.
@@ -115,8 +108,7 @@ fn member_ids(status: &[u8]) -> Vec<u64> {
 
 /// Returns the files of the reports below a path. If the first one cannot be had, the others are not asked for.
 async fn collect(
-    connections: &Connections,
-    within: Duration,
+    session: &ClusterSession,
     path: String,
     folder: String,
     reports: &[(&str, &str)],
@@ -124,7 +116,9 @@ async fn collect(
     let mut files = Vec::new();
     for (report, file) in reports {
         let is_private = *report == SETTINGS;
-        let page = first_page(connections, &(path.clone() + report), is_private, within).await;
+        let page = session
+            .first_page(&(path.clone() + report), is_private)
+            .await;
         let content = match page {
             Ok(page) if is_private => Ok(without_passwords(&page)),
             Ok(page) => Ok(page),

@@ -53,8 +53,7 @@ pub(super) fn run(args: &CertArgs, output: &Output) -> CommandResult {
         .iter()
         .map(|file| file.display().to_string())
         .collect();
-    output.answer(&names.join("\n"), &json!({ "files": names }))?;
-    Ok(0)
+    output.success(&names.join("\n"), &json!({ "files": names }))
 }
 
 fn create(args: &CertArgs) -> Result<Vec<PathBuf>, String> {

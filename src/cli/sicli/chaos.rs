@@ -125,8 +125,8 @@ pub(super) async fn run(
         Some(server) => server.clone(),
         None => server_beside_this_program()?,
     };
-    let dir = new_dir(&args.dir).map_err(|error| in_dir(&args.dir, &error))?;
-    let ports = free_ports().map_err(|error| in_dir(&args.dir, &error))?;
+    let dir = new_dir(&args.dir).map_err(|error| CommandError::in_path(&args.dir, &error))?;
+    let ports = free_ports().map_err(|error| CommandError::in_path(&args.dir, &error))?;
     let address = |at: usize| format!("127.0.0.1:{}", ports[at]);
     let members =
         (0..NODES).map(|at| format!("{}={},{}", at + 1, address(at), address(at + NODES)));
@@ -159,7 +159,8 @@ pub(super) async fn run(
         false => connections.clone(),
     };
     let history = dir.join("history.jsonl");
-    let recorder = files::create(&history).map_err(|error| in_dir(&args.dir, &error))?;
+    let recorder =
+        files::create(&history).map_err(|error| CommandError::in_path(&args.dir, &error))?;
     let recorder = Recorder::to_writer(recorder, InitialState::Absent);
     let clock = Clock::system();
     let observers = LoadObservers {
@@ -210,10 +211,6 @@ fn new_dir(dir: &Path) -> std::io::Result<PathBuf> {
         created => Some(created.map(|()| path)),
     });
     created.expect("there are infinitely many paths")
-}
-
-fn in_dir(dir: &Path, error: &std::io::Error) -> CommandError {
-    CommandError::usage(format!("{}: {error}", dir.display()))
 }
 
 fn server_beside_this_program() -> Result<PathBuf, CommandError> {
@@ -275,7 +272,7 @@ async fn wait_until_ready(connections: &Connections, shards: u32) -> Result<(), 
 impl ChaosCluster {
     fn start(&self, number: usize) -> Result<Child, CommandError> {
         let log = self.dir.join(format!("node-{number}.log"));
-        let log = files::append(&log).map_err(|error| in_dir(&self.dir, &error))?;
+        let log = files::append(&log).map_err(|error| CommandError::in_path(&self.dir, &error))?;
         let mut command = Command::new(&self.server);
         command.arg("serve").arg("--node").arg(number.to_string());
         command.arg("--member").arg(&self.members);
@@ -294,7 +291,7 @@ impl ChaosCluster {
             .stdout(Stdio::null())
             .stderr(log);
         let started = command.spawn();
-        started.map_err(|error| CommandError::usage(format!("{}: {error}", self.server.display())))
+        started.map_err(|error| CommandError::in_path(&self.server, error))
     }
 
     /// Gives the last fault the longest pause of writes until a time.

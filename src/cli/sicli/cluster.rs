@@ -1,17 +1,17 @@
 //! `sicli cluster status`.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
 use super::{
-    CommandResult, NO, UNKNOWN,
+    ClusterSession, CommandResult, NO, UNKNOWN,
     endpoints::ask_all,
     health::{ClusterHealth, describe},
     identify::identify,
     output::{Output, print_error, table},
 };
-use crate::{client::Connections, gateway::health::Severity, proto::etcdserverpb::StatusResponse};
+use crate::{gateway::health::Severity, proto::etcdserverpb::StatusResponse};
 
 const HEAD: [&str; 8] = [
     "endpoint", "id", "role", "term", "commit", "applied", "revision", "version",
@@ -20,11 +20,8 @@ const HEAD: [&str; 8] = [
 /// The status of one endpoint, or the reason why it is unavailable.
 type StatusResult = Result<StatusResponse, String>;
 
-pub(super) async fn status(
-    connections: &Connections,
-    within: Duration,
-    output: &Output,
-) -> CommandResult {
+pub(super) async fn status(session: &ClusterSession, output: &Output) -> CommandResult {
+    let (connections, within) = (&session.connections, session.timeout);
     let results = ask_all(connections, move |connections, at| async move {
         match connections.status(at, within).await {
             Ok(status) => Ok(status),

@@ -110,8 +110,8 @@ pub(super) fn run(command: ConfigCommand, common: Common, output: &Output) -> Co
         ConfigCommand::List => return saved.list(output),
         ConfigCommand::Show => unreachable!("the command needs a cluster"),
     };
-    let text = toml::to_string(&saved).map_err(|error| unusable(&file, error))?;
-    files::replace(&file, text.as_bytes()).map_err(|error| unusable(&file, error))?;
+    let text = toml::to_string(&saved).map_err(|error| CommandError::in_path(&file, error))?;
+    files::replace(&file, text.as_bytes()).map_err(|error| CommandError::in_path(&file, error))?;
     report(&done, output)
 }
 
@@ -126,23 +126,16 @@ fn path() -> Option<PathBuf> {
     variable("SICLI_CONFIG").or_else(|| Some(directory?.join("sicli/config.toml")))
 }
 
-fn unusable(file: &Path, reason: impl std::fmt::Display) -> CommandError {
-    CommandError::usage(format!(
-        "{}: {}",
-        file.display(),
-        reason.to_string().trim_end()
-    ))
-}
-
 impl SavedContexts {
     fn load(file: &Path) -> Result<SavedContexts, CommandError> {
         // The home directory of a service may belong to another user.
         let bytes = match files::read(file) {
             Err(_) if !file.exists() => Vec::new(),
-            read => read.map_err(|error| unusable(file, error))?,
+            read => read.map_err(|error| CommandError::in_path(file, error))?,
         };
-        let text = sisyphus_input::text(&bytes).map_err(|error| unusable(file, error))?;
-        toml::from_str(&text).map_err(|error| unusable(file, error))
+        let text =
+            sisyphus_input::text(&bytes).map_err(|error| CommandError::in_path(file, error))?;
+        toml::from_str(&text).map_err(|error| CommandError::in_path(file, error))
     }
 
     /// Removes a context, and returns it. Errors: it does not exist.
@@ -180,7 +173,7 @@ impl SavedContexts {
             if let Some(file) = given {
                 // Links are kept, because tools renew a certificate by changing one.
                 let found = files::read(&file).and_then(|_| std::path::absolute(&file));
-                *saved = Some(found.map_err(|error| unusable(&file, error))?);
+                *saved = Some(found.map_err(|error| CommandError::in_path(&file, error))?);
             }
         }
         context.user = common.user.or(context.user.take());
@@ -208,10 +201,9 @@ impl SavedContexts {
             ]
         };
         let rows = Vec::from_iter(self.contexts.iter().map(row));
-        output.answer(
+        output.success(
             &table(&["current", "name", "endpoints", "user"], &rows),
             &json!(self),
-        )?;
-        Ok(0)
+        )
     }
 }

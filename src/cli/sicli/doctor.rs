@@ -8,7 +8,7 @@ use std::{path::Path, time::Duration};
 use serde_json::{Value, json};
 
 use super::{
-    CommandResult, NO,
+    ClusterSession, CommandResult, NO,
     args::DoctorArgs,
     health::ClusterHealth,
     identify::identify,
@@ -69,8 +69,7 @@ impl ConfiguredTimeout {
 }
 
 pub(super) async fn run(
-    connections: &Connections,
-    within: Duration,
+    session: &ClusterSession,
     args: &DoctorArgs,
     output: &Output,
 ) -> CommandResult {
@@ -80,6 +79,7 @@ pub(super) async fn run(
         findings.extend(certificates_in(file).await);
     }
     if args.certificates.is_empty() {
+        let (connections, within) = (&session.connections, session.timeout);
         for at in 0..connections.len() {
             findings.extend(endpoint(connections, at, within, &timeout).await);
             findings.extend(certificates_of(connections, at, within).await);

@@ -41,13 +41,12 @@ pub(super) async fn run(mut client: Client, args: EditArgs, output: &Output) -> 
     let file = files::create_temporary("sicli-edit-", &old.value).map_err(|error| {
         CommandError::usage(format!("no file for the editor: {error}; set TMPDIR"))
     })?;
-    let failed = |error| CommandError::usage(format!("{}: {error}", file.display()));
+    let failed = |error| CommandError::in_path(&file, error);
     edit(&file).await?;
     let new = without_added_newline(&old.value, files::read(&file).map_err(failed)?);
     if new == old.value {
         files::remove(&file).map_err(failed)?;
-        output.answer("not changed", &json!({ "changed": false }))?;
-        return Ok(0);
+        return output.success("not changed", &json!({ "changed": false }));
     }
     let response = match client.txn(replace(key, &old, new)).await {
         Ok(response) => response,
@@ -61,8 +60,7 @@ pub(super) async fn run(mut client: Client, args: EditArgs, output: &Output) -> 
     files::remove(&file).map_err(failed)?;
     let revision = response.header.map_or(0, |header| header.revision);
     let json = json!({ "changed": true, "revision": revision });
-    output.answer(&format!("stored at revision {revision}"), &json)?;
-    Ok(0)
+    output.success(&format!("stored at revision {revision}"), &json)
 }
 
 /// Opens the file in the user's editor, and waits for its end.
@@ -92,10 +90,8 @@ async fn edit(file: &Path) -> Result<(), CommandError> {
 
 /// Adds to an error where the text is.
 fn kept(error: CommandError, file: &Path) -> CommandError {
-    CommandError {
-        code: error.code,
-        message: format!("{}; your text is in {}", error.message, file.display()),
-    }
+    let message = format!("{}; your text is in {}", error.message, file.display());
+    CommandError::new(error.code, message)
 }
 
 /// Removes the newline that editors add to the last line, unless the old value had one.

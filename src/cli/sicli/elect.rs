@@ -1,22 +1,19 @@
 //! `sicli elect`: takes part in an election, or prints its leaders.
 
-use std::{ffi::OsString, time::Duration};
+use std::ffi::OsString;
 
 use clap::Args as ClapArgs;
 use serde_json::json;
 
 use super::{
-    CommandError, CommandResult,
+    ClusterSession, CommandError, CommandResult,
     args::bytes,
     endpoints::{Endpoints, is_final},
     held_lease::with_lease,
     output::{Output, format_bytes, json_bytes},
 };
-use crate::{
-    client::{Client, Connections},
-    proto::v3electionpb::{
-        CampaignRequest, LeaderRequest, LeaderResponse, election_client::ElectionClient,
-    },
+use crate::proto::v3electionpb::{
+    CampaignRequest, LeaderRequest, LeaderResponse, election_client::ElectionClient,
 };
 
 #[derive(Debug, ClapArgs)]
@@ -32,19 +29,17 @@ pub(super) struct ElectArgs {
 
 /// Waits to be elected and leads until the command is stopped. Without a value, prints every leader.
 pub(super) async fn run(
-    client: &impl Fn() -> Client,
-    connections: &Connections,
-    within: Duration,
+    session: &ClusterSession,
     args: ElectArgs,
     output: &Output,
 ) -> CommandResult {
     let name = bytes(args.name);
     let Some(value) = args.value.map(bytes) else {
-        return observe(connections, within, LeaderRequest { name }, output).await;
+        return observe(session, LeaderRequest { name }, output).await;
     };
-    with_lease(client, args.ttl, async |lease| {
+    with_lease(session, args.ttl, async |lease| {
         let request = CampaignRequest { name, lease, value };
-        let mut endpoints = Endpoints::new(connections, within);
+        let mut endpoints = Endpoints::new(session);
         let elected = endpoints.call_any(&request, |channel, request| async move {
             ElectionClient::new(channel).campaign(request).await
         });
@@ -58,12 +53,11 @@ pub(super) async fn run(
 
 /// Prints the leaders until no endpoint responds any more.
 async fn observe(
-    connections: &Connections,
-    within: Duration,
+    session: &ClusterSession,
     request: LeaderRequest,
     output: &Output,
 ) -> CommandResult {
-    let mut endpoints = Endpoints::new(connections, within);
+    let mut endpoints = Endpoints::new(session);
     let mut last = None;
     let mut failures = Vec::new();
     while failures.len() < endpoints.len() {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tonic::{Code, Request, Response, Status, transport::Channel};
 
-use super::CommandError;
+use super::{ClusterSession, CommandError};
 use crate::{
     client::Connections,
     env::task::{JoinHandle, sleep, spawn},
@@ -23,10 +23,10 @@ pub(super) struct Endpoints<'a> {
 
 impl<'a> Endpoints<'a> {
     /// Begins with the first endpoint.
-    pub fn new(connections: &'a Connections, within: Duration) -> Self {
+    pub fn new(session: &'a ClusterSession) -> Self {
         Endpoints {
-            connections,
-            within,
+            connections: &session.connections,
+            within: session.timeout,
             at: 0,
         }
     }

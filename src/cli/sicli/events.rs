@@ -1,17 +1,14 @@
 //! `sicli events`: what has lately happened to the cluster.
 
-use std::time::Duration;
-
 use clap::Args as ClapArgs;
 use serde_json::json;
 
 use super::{
-    CommandError, CommandResult,
+    ClusterSession, CommandError, CommandResult,
     cluster::format_id,
-    inspect::first_page,
     output::{Output, print_error},
 };
-use crate::{backups::time_text, client::Connections, server::timeline::EventList};
+use crate::{backups::time_text, server::timeline::EventList};
 
 #[derive(Debug, ClapArgs)]
 pub(super) struct EventsArgs {
@@ -21,13 +18,12 @@ pub(super) struct EventsArgs {
 }
 
 pub(super) async fn run(
-    connections: &Connections,
-    within: Duration,
+    session: &ClusterSession,
     args: &EventsArgs,
     output: &Output,
 ) -> CommandResult {
     let path = format!("/v1/events?limit={}", args.limit);
-    let page = first_page(connections, &path, false, within).await?;
+    let page = session.first_page(&path, false).await?;
     let list: EventList = serde_json::from_slice(&page)
         .map_err(|error| CommandError::unknown(format!("not a list of events: {error}")))?;
     let width = list.events.iter().map(|event| event.kind.len()).max();

@@ -88,8 +88,7 @@ pub(super) async fn run(
         count_of(leases, "lease")
     );
     let value = json!({ "keys": keys, "leases": leases, "revision": revision });
-    output.answer(&text, &value)?;
-    Ok(0)
+    output.success(&text, &value)
 }
 
 impl Export {
@@ -101,11 +100,10 @@ impl Export {
         };
         match self.target.scan(&first).await?.kvs.is_empty() {
             true => Ok(()),
-            false => Err(CommandError {
-                code: NO,
-                message: "the etcd has keys already: use --overwrite to write into it anyway"
-                    .to_owned(),
-            }),
+            false => Err(CommandError::new(
+                NO,
+                "the etcd has keys already: use --overwrite to write into it anyway",
+            )),
         }
     }
 

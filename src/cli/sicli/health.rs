@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{CommandError, CommandResult, NO, endpoints::ask_all, output::Output};
+use super::{ClusterSession, CommandError, CommandResult, NO, endpoints::ask_all, output::Output};
 use crate::{
     client::Connections,
     gateway::health::{HealthFinding, HealthReport},
@@ -49,12 +49,8 @@ pub(super) fn describe(finding: &HealthFinding) -> String {
     format!("{}: {}{age}", finding.severity, finding.cause)
 }
 
-pub(super) async fn run(
-    connections: &Connections,
-    within: Duration,
-    output: &Output,
-) -> CommandResult {
-    let health = ClusterHealth::ask(connections, within).await;
+pub(super) async fn run(session: &ClusterSession, output: &Output) -> CommandResult {
+    let health = ClusterHealth::ask(&session.connections, session.timeout).await;
     if health.reports.is_empty() {
         let reasons = health.failures.join("; ");
         return Err(CommandError::unknown(format!(

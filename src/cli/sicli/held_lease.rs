@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{CommandError, CommandResult, endpoints::PAUSE, lease::has_ended};
+use super::{ClusterSession, CommandError, CommandResult, endpoints::PAUSE, lease::has_ended};
 use crate::{
     client::Client,
     env::task::{JoinHandle, now, select, sleep, spawn},
@@ -57,13 +57,13 @@ async fn renew(mut client: Client, id: i64, ttl_s: i64) -> CommandError {
 /// Does something with a new lease of `ttl_s` seconds, which ends with it, or when the user stops the command. Errors: the
 /// lease has ended before.
 pub(super) async fn with_lease<F: Future<Output = CommandResult>>(
-    client: &impl Fn() -> Client,
+    session: &ClusterSession,
     ttl_s: i64,
     work: impl FnOnce(i64) -> F,
 ) -> CommandResult {
-    let mut owner = client();
+    let mut owner = session.client();
     let (id, ttl_s) = owner.grant_lease(ttl_s, 0).await?;
-    let mut lease = HeldLease::hold(client(), id, ttl_s);
+    let mut lease = HeldLease::hold(session.client(), id, ttl_s);
     let ended = select! {
         biased;
         lost = lease.lost() => return Err(lost),

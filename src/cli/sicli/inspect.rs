@@ -1,13 +1,10 @@
 //! `sicli stats`, `metrics` and `config show`: what nodes report about themselves.
 
-use std::time::Duration;
-
-use bytes::Bytes;
 use clap::Args as ClapArgs;
 use serde_json::{Value, json};
 
 use super::{
-    CommandError, CommandResult, UNKNOWN,
+    ClusterSession, CommandError, CommandResult, UNKNOWN,
     endpoints::ask_all,
     identify::identify,
     output::{Output, table},
@@ -32,11 +29,8 @@ pub(super) struct MetricsArgs {
 }
 
 /// Prints the figures of every endpoint's storage engine.
-pub(super) async fn stats(
-    connections: &Connections,
-    within: Duration,
-    output: &Output,
-) -> CommandResult {
+pub(super) async fn stats(session: &ClusterSession, output: &Output) -> CommandResult {
+    let (connections, within) = (&session.connections, session.timeout);
     let pages = ask_all(connections, move |connections, at| async move {
         match connections.page_as(at, "/v1/status", false, within).await {
             Ok(page) => Ok(first_shard(&page)),
@@ -112,12 +106,11 @@ fn row(address: &str, shard: &Result<Value, String>) -> Vec<String> {
 
 /// Prints the metrics of the first endpoint that responds.
 pub(super) async fn metrics(
-    connections: &Connections,
-    within: Duration,
+    session: &ClusterSession,
     args: &MetricsArgs,
     output: &Output,
 ) -> CommandResult {
-    let page = first_page(connections, "/metrics", false, within).await?;
+    let page = session.first_page("/metrics", false).await?;
     let text = String::from_utf8_lossy(&page);
     for line in text.lines() {
         let (name, value) = match sample(line) {
@@ -149,20 +142,15 @@ fn sample(line: &str) -> Option<(&str, f64)> {
 }
 
 /// Prints the configuration of the first endpoint that responds.
-pub(super) async fn config(
-    connections: &Connections,
-    within: Duration,
-    output: &Output,
-) -> CommandResult {
-    let page = first_page(connections, "/v1/config", true, within).await?;
+pub(super) async fn config(session: &ClusterSession, output: &Output) -> CommandResult {
+    let page = session.first_page("/v1/config", true).await?;
     let invalid =
         |error: &dyn std::fmt::Display| CommandError::unknown(format!("the response: {error}"));
     let config: Value = serde_json::from_slice(&page).map_err(|error| invalid(&error))?;
     let file = without_repeated_addresses(config.clone());
     let file = to_toml(&file).unwrap_or(toml::Value::Boolean(false));
     let file = toml::to_string(&file).map_err(|error| invalid(&error))?;
-    output.answer(file.trim_end(), &config)?;
-    Ok(0)
+    output.success(file.trim_end(), &config)
 }
 
 /// Removes the addresses in `listen` that repeat a listen URL. In a file they would conflict with a flag that changes the URLs.
@@ -193,23 +181,6 @@ fn to_toml(value: &Value) -> Option<toml::Value> {
             toml::Value::Table(fields.collect())
         }
     })
-}
-
-/// Returns a page of the first endpoint that responds. Only one that `logs_in` needs a majority. Errors: the last one.
-pub(super) async fn first_page(
-    connections: &Connections,
-    path: &str,
-    logs_in: bool,
-    within: Duration,
-) -> Result<Bytes, ClientError> {
-    let mut page = connections.page_as(0, path, logs_in, within).await;
-    for at in 1..connections.len() {
-        if !matches!(page, Err(ClientError::Unavailable { .. })) {
-            break;
-        }
-        page = connections.page_as(at, path, logs_in, within).await;
-    }
-    page
 }
 
 #[cfg(test)]

@@ -137,8 +137,7 @@ pub(super) async fn import(mut client: Client, args: ImportArgs, output: &Output
         return Err(error);
     }
     let text = format!("imported {}", count_of(total, "key"));
-    output.answer(&text, &json!({ "keys": total }))?;
-    Ok(0)
+    output.success(&text, &json!({ "keys": total }))
 }
 
 /// Returns the lines of the input in the order of their keys. Errors: the first invalid one, or a key that occurs twice.
@@ -227,7 +226,7 @@ async fn refuse_existing(client: &mut Client, lines: &[KeyLine]) -> Result<(), C
                 let message = format!(
                     "the key {key} exists: use --overwrite to replace keys; nothing was imported"
                 );
-                return Err(CommandError { code: NO, message });
+                return Err(CommandError::new(NO, message));
             }
         }
     }

@@ -18,6 +18,7 @@ use crate::{
         },
         mvccpb::KeyValue,
     },
+    types::{key_after, prefix_end},
 };
 
 /// Number of keys that a scan requests at a time.
@@ -52,8 +53,7 @@ pub(super) async fn put(mut client: Client, args: PutArgs, output: &Output) -> C
         );
         value = json!({ "revision": revision, "lease": name, "seconds": seconds });
     }
-    output.answer(&text, &value)?;
-    Ok(0)
+    output.success(&text, &value)
 }
 
 pub(super) async fn compact(
@@ -68,8 +68,7 @@ pub(super) async fn compact(
     };
     client.compact(revision, args.physical).await?;
     let text = format!("compacted revision {revision}");
-    output.answer(&text, &json!({ "compacted": revision }))?;
-    Ok(0)
+    output.success(&text, &json!({ "compacted": revision }))
 }
 
 pub(super) async fn get(mut client: Client, args: GetArgs, output: &Output) -> CommandResult {
@@ -113,8 +112,7 @@ pub(super) async fn delete(mut client: Client, args: DeleteArgs, output: &Output
         return Err(key_not_found(&key));
     }
     let text = format!("deleted at revision {}", deleted.revision);
-    output.answer(&text, &value)?;
-    Ok(0)
+    output.success(&text, &value)
 }
 
 async fn delete_prefix(mut client: Client, prefix: Bytes, output: &Output) -> CommandResult {
@@ -153,18 +151,18 @@ async fn delete_prefix(mut client: Client, prefix: Bytes, output: &Output) -> Co
         output.negative(&value)?;
         return Err(prefix_not_found(&prefix));
     }
-    output.answer(&format!("deleted {deleted} at revision {revision}"), &value)?;
-    Ok(0)
+    output.success(&format!("deleted {deleted} at revision {revision}"), &value)
 }
 
 pub(super) fn prefix_not_found(prefix: &[u8]) -> CommandError {
-    let message = format!("no key has the prefix {}", format_bytes(prefix));
-    CommandError { code: NO, message }
+    CommandError::new(
+        NO,
+        format!("no key has the prefix {}", format_bytes(prefix)),
+    )
 }
 
 fn key_not_found(key: &[u8]) -> CommandError {
-    let message = format!("key not found: {}", format_bytes(key));
-    CommandError { code: NO, message }
+    CommandError::new(NO, format!("key not found: {}", format_bytes(key)))
 }
 
 pub(super) async fn scan(client: Client, args: ScanArgs, output: &Output) -> CommandResult {
@@ -244,7 +242,7 @@ impl ScanPages {
         }
         let has_more = page.more && self.count < self.limit;
         match page.kvs.last().filter(|_| has_more) {
-            Some(last) => scan.start = after(&last.key),
+            Some(last) => scan.start = key_after(&last.key).into(),
             None => self.is_complete = true,
         }
         Ok(Some(page.kvs))
@@ -295,21 +293,8 @@ fn bounds(args: &ScanArgs) -> (Bytes, Bytes) {
 /// The start and end of the keys with a prefix, encoded in the same way.
 pub(super) fn prefix_range(prefix: Bytes) -> (Bytes, Bytes) {
     let all = Bytes::from_static(b"\0");
-    let end = prefix_end(&prefix).unwrap_or_else(|| all.clone());
+    let end = prefix_end(&prefix).map_or_else(|| all.clone(), Bytes::from);
     (if prefix.is_empty() { all } else { prefix }, end)
-}
-
-/// The first key after all keys with `prefix`; `None` if no such key exists.
-pub(super) fn prefix_end(prefix: &[u8]) -> Option<Bytes> {
-    let last = prefix.iter().rposition(|byte| *byte < u8::MAX)?;
-    let mut end = prefix[..=last].to_vec();
-    end[last] += 1;
-    Some(end.into())
-}
-
-/// The smallest key greater than `key`.
-fn after(key: &[u8]) -> Bytes {
-    [key, b"\0"].concat().into()
 }
 
 #[cfg(test)]
@@ -339,7 +324,5 @@ mod tests {
         );
         assert_eq!(bounds_of(None, Some("b"), None), ("b".into(), "\0".into()));
         assert_eq!(bounds_of(None, None, Some("b")), ("\0".into(), "b".into()));
-        assert_eq!(prefix_end(b"a\xff\xff"), Some("b".into()));
-        assert_eq!(prefix_end(b"\xff"), None);
     }
 }

@@ -122,10 +122,10 @@ pub(super) async fn run(
 
 /// Returns the error about a lease that does not exist.
 pub(super) fn has_ended(id: i64) -> CommandError {
-    CommandError {
-        code: NO,
-        message: format!("lease {} does not exist, or has ended", name(id)),
-    }
+    CommandError::new(
+        NO,
+        format!("lease {} does not exist, or has ended", name(id)),
+    )
 }
 
 #[cfg(test)]

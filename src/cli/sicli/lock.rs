@@ -1,6 +1,6 @@
 //! `sicli lock`: holds a lock while a command runs.
 
-use std::{ffi::OsString, os::unix::process::ExitStatusExt, time::Duration};
+use std::{ffi::OsString, os::unix::process::ExitStatusExt};
 
 use bytes::Bytes;
 use clap::Args as ClapArgs;
@@ -8,16 +8,13 @@ use serde_json::json;
 use tokio::process::Command;
 
 use super::{
-    CommandError, CommandResult,
+    ClusterSession, CommandError, CommandResult,
     args::bytes,
     endpoints::Endpoints,
     held_lease::with_lease,
     output::{Output, format_bytes, json_bytes},
 };
-use crate::{
-    client::{Client, Connections},
-    proto::v3lockpb::{LockRequest, lock_client::LockClient},
-};
+use crate::proto::v3lockpb::{LockRequest, lock_client::LockClient};
 
 /// The environment variable with the key of the lock. Transactions of the command can compare it.
 const KEY_VARIABLE: &str = "SISYPHUS_LOCK_KEY";
@@ -40,18 +37,16 @@ pub(super) struct LockArgs {
 /// Waits for the lock, runs the command and releases the lock. A command whose lock is lost is killed. The exit code is the
 /// command's.
 pub(super) async fn run(
-    client: &impl Fn() -> Client,
-    connections: &Connections,
-    within: Duration,
+    session: &ClusterSession,
     args: LockArgs,
     output: &Output,
 ) -> CommandResult {
-    with_lease(client, args.ttl, async |lease| {
+    with_lease(session, args.ttl, async |lease| {
         let request = LockRequest {
             name: bytes(args.name),
             lease,
         };
-        let mut endpoints = Endpoints::new(connections, within);
+        let mut endpoints = Endpoints::new(session);
         let locked = endpoints.call_any(&request, |channel, request| async move {
             LockClient::new(channel).lock(request).await
         });

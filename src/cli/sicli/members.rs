@@ -53,8 +53,7 @@ pub(super) async fn run(
                 "keeping the replica of shard {shard} on {}; those that differ are being replaced",
                 describe(&member)
             );
-            output.answer(&text, &json!({ "shard": shard, "kept": member.id }))?;
-            Ok(0)
+            output.success(&text, &json!({ "shard": shard, "kept": member.id }))
         }
     }
 }
@@ -106,8 +105,7 @@ async fn transfer(mut client: Client, to: Option<String>, output: &Output) -> Co
         Some(member) => format!("{} is now the leader", describe(member)),
         None => "leadership was transferred".to_owned(),
     };
-    output.answer(&text, &json!({ "leader": id }))?;
-    Ok(0)
+    output.success(&text, &json!({ "leader": id }))
 }
 
 /// Finds a member by name or, if no member has that name, by id.
@@ -118,7 +116,7 @@ pub(super) async fn find(client: &mut Client, word: &str) -> Result<Member, Comm
         None => {
             let all: Vec<String> = members.iter().map(describe).collect();
             let message = format!("member {word:?} not found; members: {}", all.join(", "));
-            Err(CommandError { code: NO, message })
+            Err(CommandError::new(NO, message))
         }
     }
 }
@@ -131,10 +129,7 @@ fn pick<'a>(members: &'a [Member], word: &str) -> Option<&'a Member> {
 /// Maps an error of a membership change. A rejection by the cluster is a negative result, not a usage error.
 fn change_error(error: ClientError) -> CommandError {
     match error {
-        ClientError::Refused { .. } => CommandError {
-            code: NO,
-            message: error.to_string(),
-        },
+        ClientError::Refused { .. } => CommandError::new(NO, error.to_string()),
         ClientError::Unknown { failures } => CommandError::unknown(format!(
             "{failures}; the outcome is unknown: check `sicli cluster members`"
         )),
@@ -170,8 +165,7 @@ fn show(text: &str, member: Option<&Member>, all: &[Member], output: &Output) ->
     let text = if text.is_empty() { &listed } else { text };
     let members: Vec<Value> = all.iter().map(json_member).collect();
     let value = json!({ "member": member.map(json_member), "members": members });
-    output.answer(text, &value)?;
-    Ok(0)
+    output.success(text, &value)
 }
 
 fn row(member: &Member) -> Vec<String> {

@@ -73,6 +73,10 @@ mod words;
 mod workload;
 
 // The names by which the files of this crate import other layers.
+use std::{fmt::Display, path::Path, pin::Pin, process::ExitCode, time::Duration};
+
+use bytes::Bytes;
+use clap::{CommandFactory, FromArgMatches};
 use sisyphus_api as api;
 use sisyphus_backup as backups;
 use sisyphus_base::{rng, types};
@@ -89,10 +93,6 @@ use sisyphus_proto::{framing, generated as proto};
 use sisyphus_server as server;
 use sisyphus_server_cli as server_cli;
 use sisyphus_tls as tls;
-
-use std::{pin::Pin, process::ExitCode, time::Duration};
-
-use clap::{CommandFactory, FromArgMatches};
 
 use self::{
     args::{ClientArguments, ClientCommand, ClusterCommand, TestCommand},
@@ -127,20 +127,26 @@ struct CommandError {
 type CommandResult = Result<u8, CommandError>;
 
 impl CommandError {
-    fn usage(message: impl Into<String>) -> CommandError {
+    fn new(code: u8, message: impl Into<String>) -> CommandError {
         let message = message.into();
-        CommandError {
-            code: USAGE,
-            message,
-        }
+        CommandError { code, message }
+    }
+
+    fn usage(message: impl Into<String>) -> CommandError {
+        CommandError::new(USAGE, message)
+    }
+
+    /// Returns the error about a file or a directory of the user.
+    fn in_path(path: &Path, reason: impl Display) -> CommandError {
+        CommandError::usage(format!(
+            "{}: {}",
+            path.display(),
+            reason.to_string().trim_end()
+        ))
     }
 
     fn unknown(message: impl Into<String>) -> CommandError {
-        let message = message.into();
-        CommandError {
-            code: UNKNOWN,
-            message,
-        }
+        CommandError::new(UNKNOWN, message)
     }
 }
 
@@ -163,10 +169,7 @@ impl From<ClientError> for CommandError {
 impl From<std::io::Error> for CommandError {
     fn from(error: std::io::Error) -> CommandError {
         match error.kind() {
-            std::io::ErrorKind::BrokenPipe => CommandError {
-                code: 0,
-                message: String::new(),
-            },
+            std::io::ErrorKind::BrokenPipe => CommandError::new(0, String::new()),
             _ => CommandError::unknown(format!("standard output: {error}")),
         }
     }
@@ -233,6 +236,19 @@ impl ClusterSession {
             timeout: common.timeout,
             common,
         })
+    }
+
+    /// Returns a page of the first endpoint that responds. Only one that `logs_in` needs a majority. Errors: the last one.
+    async fn first_page(&self, path: &str, logs_in: bool) -> Result<Bytes, ClientError> {
+        let ask = |at| self.connections.page_as(at, path, logs_in, self.timeout);
+        let mut page = ask(0).await;
+        for at in 1..self.connections.len() {
+            if !matches!(page, Err(ClientError::Unavailable { .. })) {
+                break;
+            }
+            page = ask(at).await;
+        }
+        page
     }
 
     fn client(&self) -> Client {
@@ -331,38 +347,31 @@ async fn execute_remotely(
     session: &ClusterSession,
     output: &Output,
 ) -> CommandResult {
-    let ClusterSession {
-        connections,
-        timeout,
-        common,
-    } = session;
-    let (client, timeout) = (|| session.client(), *timeout);
+    let (client, timeout) = (|| session.client(), session.timeout);
     match command {
         ClientCommand::Put(args) => kv::put(client(), args, output).await,
         ClientCommand::Get(args) => kv::get(client(), args, output).await,
         ClientCommand::Delete(args) => kv::delete(client(), args, output).await,
         ClientCommand::Scan(args) => kv::scan(client(), args, output).await,
         ClientCommand::Edit(args) => edit::run(client(), args, output).await,
-        ClientCommand::Watch(args) => watch::run(connections, timeout, args, output).await,
+        ClientCommand::Watch(args) => watch::run(session, args, output).await,
         ClientCommand::Txn => txn::run(client(), output).await,
         ClientCommand::Compact(args) => kv::compact(client(), &args, output).await,
         ClientCommand::Lease(command) => lease::run(client(), command, output).await,
-        ClientCommand::Lock(args) => lock::run(&client, connections, timeout, args, output).await,
-        ClientCommand::Elect(args) => elect::run(&client, connections, timeout, args, output).await,
+        ClientCommand::Lock(args) => lock::run(session, args, output).await,
+        ClientCommand::Elect(args) => elect::run(session, args, output).await,
         ClientCommand::User(command) => users::run(client(), command, output).await,
         ClientCommand::Role(command) => roles::run(client(), command, output).await,
         ClientCommand::Auth(command) => users::auth(client(), command, output).await,
-        ClientCommand::Backup(command) => {
-            Box::pin(backup::run(connections, timeout, command, output)).await
-        }
+        ClientCommand::Backup(command) => Box::pin(backup::run(session, command, output)).await,
         ClientCommand::Export(ExportArgs {
             prefix: Some(prefix),
             ..
         }) => key_lines::export(client(), args::bytes(prefix)).await,
         ClientCommand::Import(args) => key_lines::import(client(), args, output).await,
-        ClientCommand::Events(args) => events::run(connections, timeout, &args, output).await,
+        ClientCommand::Events(args) => events::run(session, &args, output).await,
         ClientCommand::Debug(DebugCommand::Bundle(args)) => {
-            bundle::run(connections, timeout, &args, output).await
+            bundle::run(session, &args, output).await
         }
         ClientCommand::Export(args) => {
             let certificates = [&args.to_cert, &args.to_key, &args.to_cacert];
@@ -370,27 +379,21 @@ async fn execute_remotely(
                 open_connections(["--to", "--to-"], &args.to, &args.to_user, certificates).await?;
             export::run(client(), client_of(target, timeout), &args, output).await
         }
-        ClientCommand::Cluster(ClusterCommand::Status) => {
-            cluster::status(connections, timeout, output).await
-        }
-        ClientCommand::Cluster(ClusterCommand::Health) => {
-            health::run(connections, timeout, output).await
-        }
+        ClientCommand::Cluster(ClusterCommand::Status) => cluster::status(session, output).await,
+        ClientCommand::Cluster(ClusterCommand::Health) => health::run(session, output).await,
         ClientCommand::Cluster(command) => members::run(client(), command, output).await,
         ClientCommand::Alarm(command) => alarm::run(client(), command, output).await,
         ClientCommand::Shard(command) => shard::run(session, command, output).await,
-        ClientCommand::Stats => inspect::stats(connections, timeout, output).await,
-        ClientCommand::Metrics(args) => inspect::metrics(connections, timeout, &args, output).await,
-        ClientCommand::Config(ConfigCommand::Show) => {
-            inspect::config(connections, timeout, output).await
-        }
+        ClientCommand::Stats => inspect::stats(session, output).await,
+        ClientCommand::Metrics(args) => inspect::metrics(session, &args, output).await,
+        ClientCommand::Config(ConfigCommand::Show) => inspect::config(session, output).await,
         ClientCommand::Config(_) => Err(CommandError::usage(
             "contexts are managed outside the shell",
         )),
-        ClientCommand::Doctor(args) => doctor::run(connections, timeout, &args, output).await,
+        ClientCommand::Doctor(args) => doctor::run(session, &args, output).await,
         ClientCommand::Workload(args) => {
-            workload::run(connections.clone(), timeout, args, output).await
+            workload::run(session.connections.clone(), timeout, args, output).await
         }
-        local => execute_locally(local, common, output).await,
+        local => execute_locally(local, &session.common, output).await,
     }
 }

@@ -9,7 +9,7 @@ use std::{
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 
-use super::args::Format;
+use super::{CommandResult, args::Format};
 
 /// True if standard output is a terminal, which would obey the control characters in a key.
 static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
@@ -68,6 +68,12 @@ impl Output {
             line
         };
         writeln!(io::stdout().lock(), "{line}")
+    }
+
+    /// Does the same for the last result of a command that has succeeded.
+    pub fn success(&self, text: &str, value: &Value) -> CommandResult {
+        self.answer(text, value)?;
+        Ok(0)
     }
 
     /// Writes a negative result. In text format there is only the message on standard error.

@@ -67,8 +67,7 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
         if has_data || started.map_err(|error| CommandError::usage(error.to_string()))? {
             let text =
                 "this member has its data, or receives it from the others: nothing was restored";
-            output.answer(text, &json!({ "restored": false }))?;
-            return Ok(0);
+            return output.success(text, &json!({ "restored": false }));
         }
     }
     let mut options = RestoreOptions {
@@ -160,8 +159,7 @@ pub(super) async fn run(args: RestoreArgs, output: &Output) -> CommandResult {
         "restored": true, "revision": revision, "continues_at": continues_at, "last_write": last_write,
         "survivor": survivor,
     });
-    output.answer(&text, &value)?;
-    Ok(0)
+    output.success(&text, &value)
 }
 
 /// Returns true if a backup has a readable log after it.

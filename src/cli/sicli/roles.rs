@@ -9,9 +9,9 @@ use serde_json::json;
 use super::{
     CommandResult,
     args::bytes,
-    kv::prefix_end,
+    kv::prefix_range,
     output::{Output, format_bytes, json_bytes},
-    users::report,
+    users::{call, report},
 };
 use crate::{
     client::Client,
@@ -89,17 +89,11 @@ pub(super) struct KeyArgs {
 impl KeyArgs {
     /// Returns the range as etcd encodes it.
     fn range(self) -> (Bytes, Bytes) {
-        let all = Bytes::from_static(&[0]);
         let key = bytes(self.key);
         match (self.to, self.prefix) {
             (Some(to), _) => (key, bytes(to)),
             (None, false) => (key, Bytes::new()),
-            // Every key begins with nothing.
-            (None, true) if key.is_empty() => (all.clone(), all),
-            (None, true) => {
-                let end = prefix_end(&key);
-                (key, end.unwrap_or(all))
-            }
+            (None, true) => prefix_range(key),
         }
     }
 }
@@ -112,20 +106,13 @@ pub(super) async fn run(
     let done = match command {
         RoleCommand::Add(RoleArgs { name }) => {
             let message = AuthRoleAddRequest { name };
-            let added = client.auth(|mut service, metadata| {
-                let request = metadata.request(message.clone());
-                async move { service.role_add(request).await }
-            });
-            added.await.map(|_| format!("added role {}", message.name))
+            call!(client, role_add, message).await?;
+            format!("added role {}", message.name)
         }
         RoleCommand::Delete(RoleArgs { name: role }) => {
             let message = AuthRoleDeleteRequest { role };
-            let deleted = client.auth(|mut service, metadata| {
-                let request = metadata.request(message.clone());
-                async move { service.role_delete(request).await }
-            });
-            let deleted = deleted.await;
-            deleted.map(|_| format!("deleted role {}", message.role))
+            call!(client, role_delete, message).await?;
+            format!("deleted role {}", message.role)
         }
         RoleCommand::Grant(PermissionArgs { name, access, keys }) => {
             let (key, range_end) = keys.range();
@@ -144,12 +131,8 @@ pub(super) async fn run(
                 name,
                 perm: Some(permission),
             };
-            let granted = client.auth(|mut service, metadata| {
-                let request = metadata.request(message.clone());
-                async move { service.role_grant_permission(request).await }
-            });
-            let granted = granted.await;
-            granted.map(|_| format!("granted to role {}: {text}", message.name))
+            call!(client, role_grant_permission, message).await?;
+            format!("granted to role {}: {text}", message.name)
         }
         RoleCommand::Revoke(RevokeArgs { name: role, keys }) => {
             let (key, range_end) = keys.range();
@@ -158,20 +141,12 @@ pub(super) async fn run(
                 key,
                 range_end,
             };
-            let revoked = client.auth(|mut service, metadata| {
-                let request = metadata.request(message.clone());
-                async move { service.role_revoke_permission(request).await }
-            });
-            let revoked = revoked.await;
-            revoked.map(|_| format!("revoked a permission of role {}", message.role))
+            call!(client, role_revoke_permission, message).await?;
+            format!("revoked a permission of role {}", message.role)
         }
         RoleCommand::Show(RoleArgs { name: role }) => {
             let message = AuthRoleGetRequest { role };
-            let found = client.auth(|mut service, metadata| {
-                let request = metadata.request(message.clone());
-                async move { service.role_get(request).await }
-            });
-            for permission in found.await?.perm {
+            for permission in call!(client, role_get, message).await?.perm {
                 let json = json!({
                     "access": permission.perm_type().as_str_name(),
                     "key": json_bytes(&permission.key),
@@ -182,17 +157,16 @@ pub(super) async fn run(
             return Ok(0);
         }
         RoleCommand::List => {
-            let roles = client.auth(|mut service, metadata| {
-                let request = metadata.request(AuthRoleListRequest {});
-                async move { service.role_list(request).await }
-            });
-            for name in roles.await?.roles {
+            for name in call!(client, role_list, AuthRoleListRequest {})
+                .await?
+                .roles
+            {
                 output.answer(&format_bytes(name.as_bytes()), &json!({ "name": name }))?;
             }
             return Ok(0);
         }
     };
-    report(&done?, output)
+    report(&done, output)
 }
 
 fn describe(permission: &Permission) -> String {

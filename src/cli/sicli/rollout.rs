@@ -39,6 +39,5 @@ pub(super) async fn run(args: RolloutArgs, output: &Output) -> CommandResult {
         PrepareError::Api(_) => CommandError::unknown(error.to_string()),
     })?;
     done.push("the rollout can begin".to_owned());
-    output.answer(&done.join("\n"), &json!({ "steps": done }))?;
-    Ok(0)
+    output.success(&done.join("\n"), &json!({ "steps": done }))
 }

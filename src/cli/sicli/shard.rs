@@ -184,8 +184,7 @@ pub(super) async fn run(
         "nodes": map.nodes.iter().map(json_node).collect::<Value>(),
         "groups": map.groups.iter().map(|shard| json_shard(shard, quorum(shard))).collect::<Value>(),
     });
-    output.answer(&text, &value)?;
-    Ok(0)
+    output.success(&text, &value)
 }
 
 /// Parses the time until a rebuild as whole seconds, of which 0 stands for never.
@@ -204,8 +203,7 @@ async fn rebuild_after(mut client: Client, seconds: Option<u64>, output: &Output
         0 => "the replicas of a member that is down are never rebuilt".to_owned(),
         _ => format!("the replicas of a member that is down are rebuilt after {seconds} s"),
     };
-    output.answer(&text, &json!({ "rebuild_after_seconds": seconds }))?;
-    Ok(0)
+    output.success(&text, &json!({ "rebuild_after_seconds": seconds }))
 }
 
 /// Parses the number of voters of shard 0, of which 0 stands for all members.
@@ -224,8 +222,7 @@ async fn voters(mut client: Client, count: Option<u32>, output: &Output) -> Comm
         0 => "all members vote in shard 0".to_owned(),
         _ => format!("at most {count} members vote in shard 0"),
     };
-    output.answer(&text, &json!({ "voters": count }))?;
-    Ok(0)
+    output.success(&text, &json!({ "voters": count }))
 }
 
 /// Begins a split, or follows the one in progress, until all shards have a leader.
@@ -297,7 +294,7 @@ async fn drain(client: &mut Client, id: u64) -> Result<ShardMap, CommandError> {
     match replicas_of(id, &map) {
         0 => Ok(map),
         _ => Err(CommandError::unknown(
-            "the drain was cancelled: see `sicli shard list`".to_owned(),
+            "the drain was cancelled: see `sicli shard list`",
         )),
     }
 }

@@ -21,8 +21,7 @@ pub(super) async fn reconcile(
         )));
     }
     let revision = client.reconcile_shards().await?;
-    output.answer(&continuation(revision), &json!({ "revision": revision }))?;
-    Ok(0)
+    output.success(&continuation(revision), &json!({ "revision": revision }))
 }
 
 /// Recovers a shard from the replica of a member, or from the most recent one.
@@ -53,11 +52,10 @@ pub(super) async fn recover(
         "abandoned": recovery.abandoned,
         "revision": recovery.revision,
     });
-    output.answer(
+    output.success(
         &format!("{loss}\n{}", continuation(recovery.revision)),
         &value,
-    )?;
-    Ok(0)
+    )
 }
 
 fn describe_loss(shard: u32, recovery: &RecoverShardResponse) -> String {

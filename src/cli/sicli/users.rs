@@ -80,6 +80,17 @@ pub(super) struct UserRoleArgs {
     pub role: String,
 }
 
+/// Calls a method of the Auth service.
+macro_rules! call {
+    ($client:ident, $method:ident, $message:expr) => {
+        $client.auth(|mut service, metadata| {
+            let request = metadata.request($message.clone());
+            async move { service.$method(request).await }
+        })
+    };
+}
+pub(super) use call;
+
 pub(super) async fn run(
     mut client: Client,
     command: UserCommand,
@@ -98,20 +109,13 @@ pub(super) async fn run(
                 }),
                 name: args.name,
             };
-            let added = client.auth(|mut service, metadata| {
-                let request = metadata.request(message.clone());
-                async move { service.user_add(request).await }
-            });
-            added.await.map(|_| format!("added user {}", message.name))
+            call!(client, user_add, message).await?;
+            format!("added user {}", message.name)
         }
         UserCommand::Delete(UserArgs { name }) => {
             let message = AuthUserDeleteRequest { name };
-            let deleted = client.auth(|mut service, metadata| {
-                let request = metadata.request(message.clone());
-                async move { service.user_delete(request).await }
-            });
-            let deleted = deleted.await;
-            deleted.map(|_| format!("deleted user {}", message.name))
+            call!(client, user_delete, message).await?;
+            format!("deleted user {}", message.name)
         }
         UserCommand::Password(args) => {
             let message = AuthUserChangePasswordRequest {
@@ -119,54 +123,36 @@ pub(super) async fn run(
                 password: password(args.password)?,
                 name: args.name,
             };
-            let changed = client.auth(|mut service, metadata| {
-                let request = metadata.request(message.clone());
-                async move { service.user_change_password(request).await }
-            });
-            let changed = changed.await;
-            changed.map(|_| format!("changed the password of {}", message.name))
+            call!(client, user_change_password, message).await?;
+            format!("changed the password of {}", message.name)
         }
         UserCommand::Grant(UserRoleArgs { name: user, role }) => {
             let message = AuthUserGrantRoleRequest { user, role };
-            let granted = client.auth(|mut service, metadata| {
-                let request = metadata.request(message.clone());
-                async move { service.user_grant_role(request).await }
-            });
-            let granted = granted.await;
-            granted.map(|_| format!("granted role {} to {}", message.role, message.user))
+            call!(client, user_grant_role, message).await?;
+            format!("granted role {} to {}", message.role, message.user)
         }
         UserCommand::Revoke(UserRoleArgs { name, role }) => {
             let message = AuthUserRevokeRoleRequest { name, role };
-            let revoked = client.auth(|mut service, metadata| {
-                let request = metadata.request(message.clone());
-                async move { service.user_revoke_role(request).await }
-            });
-            let revoked = revoked.await;
-            revoked.map(|_| format!("revoked role {} from {}", message.role, message.name))
+            call!(client, user_revoke_role, message).await?;
+            format!("revoked role {} from {}", message.role, message.name)
         }
         UserCommand::Show(UserArgs { name }) => {
             let message = AuthUserGetRequest { name };
-            let user = client.auth(|mut service, metadata| {
-                let request = metadata.request(message.clone());
-                async move { service.user_get(request).await }
-            });
-            let roles = user.await?.roles;
+            let roles = call!(client, user_get, message).await?.roles;
             let json = json!({ "name": message.name, "roles": roles });
-            output.answer(&format!("roles: {}", roles.join(" ")), &json)?;
-            return Ok(0);
+            return output.success(&format!("roles: {}", roles.join(" ")), &json);
         }
         UserCommand::List => {
-            let users = client.auth(|mut service, metadata| {
-                let request = metadata.request(AuthUserListRequest {});
-                async move { service.user_list(request).await }
-            });
-            for name in users.await?.users {
+            for name in call!(client, user_list, AuthUserListRequest {})
+                .await?
+                .users
+            {
                 output.answer(&format_bytes(name.as_bytes()), &json!({ "name": name }))?;
             }
             return Ok(0);
         }
     };
-    report(&done?, output)
+    report(&done, output)
 }
 
 pub(super) async fn auth(
@@ -176,41 +162,29 @@ pub(super) async fn auth(
 ) -> CommandResult {
     match command {
         AuthCommand::Enable => {
-            let enabled = client.auth(|mut service, metadata| {
-                let request = metadata.request(AuthEnableRequest {});
-                async move { service.auth_enable(request).await }
-            });
-            enabled.await?;
+            call!(client, auth_enable, AuthEnableRequest {}).await?;
             report("clients must authenticate", output)
         }
         AuthCommand::Disable => {
-            let disabled = client.auth(|mut service, metadata| {
-                let request = metadata.request(AuthDisableRequest {});
-                async move { service.auth_disable(request).await }
-            });
-            disabled.await?;
+            call!(client, auth_disable, AuthDisableRequest {}).await?;
             report("all clients are served", output)
         }
         AuthCommand::Status => {
-            let status = client.auth(|mut service, metadata| {
-                let request = metadata.request(AuthStatusRequest {});
-                async move { service.auth_status(request).await }
-            });
-            let enabled = status.await?.enabled;
+            let enabled = call!(client, auth_status, AuthStatusRequest {})
+                .await?
+                .enabled;
             let text = match enabled {
                 true => "clients must authenticate",
                 false => "all clients are served",
             };
-            output.answer(text, &json!({ "enabled": enabled }))?;
-            Ok(0)
+            output.success(text, &json!({ "enabled": enabled }))
         }
     }
 }
 
 /// Prints what was changed.
 pub(super) fn report(done: &str, output: &Output) -> CommandResult {
-    output.answer(done, &json!({ "done": done }))?;
-    Ok(0)
+    output.success(done, &json!({ "done": done }))
 }
 
 /// Returns the password of the arguments, or else asks for it.

@@ -1,21 +1,18 @@
 //! `sicli watch`: prints changes as they happen.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use serde_json::json;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{
-    CommandError, CommandResult,
+    ClusterSession, CommandError, CommandResult,
     args::{WatchArgs, bytes},
     endpoints::Endpoints,
-    kv::{json_kv, prefix_end},
+    kv::{json_kv, prefix_range},
     output::{Output, format_bytes, json_bytes},
 };
 use crate::{
     api::etcd::signed,
-    client::Connections,
     env::task::{Sender, channel},
     proto::{
         etcdserverpb::{
@@ -28,22 +25,21 @@ use crate::{
 
 /// Watches until the process ends. If a node fails, the next one continues after the last event.
 pub(super) async fn run(
-    connections: &Connections,
-    within: Duration,
+    session: &ClusterSession,
     args: WatchArgs,
     output: &Output,
 ) -> CommandResult {
     let key = bytes(args.key);
     let mut create = WatchCreateRequest {
         range_end: match args.prefix {
-            true => prefix_end(&key).unwrap_or(Bytes::from_static(&[0])),
+            true => prefix_range(key.clone()).1,
             false => Bytes::new(),
         },
         key,
         start_revision: signed(args.from.unwrap_or(0)),
         ..WatchCreateRequest::default()
     };
-    let mut endpoints = Endpoints::new(connections, within);
+    let mut endpoints = Endpoints::new(session);
     let mut attempts = 0;
     loop {
         let ended = follow(&endpoints, &mut create, output).await?;

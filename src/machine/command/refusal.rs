@@ -15,12 +15,6 @@ use crate::{
 /// The result of a committed command. Part of the replicated state: all replicas compute the same.
 pub type Outcome = Result<Reply, Refusal>;
 
-impl From<AuthError> for Refusal {
-    fn from(error: AuthError) -> Self {
-        Refusal::Auth(error)
-    }
-}
-
 /// The reason why a committed command changed nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
@@ -93,7 +87,7 @@ pub enum Refusal {
     },
     /// The client has not authenticated, or may not do this.
     #[error(transparent)]
-    Auth(AuthError),
+    Auth(#[from] AuthError),
     /// An operator has raised the alarm that there is no space, and the request would store a value.
     #[error("mvcc: database space exceeded")]
     NoSpace,

@@ -284,10 +284,7 @@ fn specimen() -> Command {
                     value: key("value"),
                     want_previous: true,
                 },
-                Op::Delete {
-                    keys: range("a", RangeEnd::Before(key("b"))),
-                    want_previous: false,
-                },
+                Op::delete(range("a", RangeEnd::Before(key("b")))),
             ],
             failure: vec![Op::Range(Query {
                 keys: range("r", RangeEnd::Unbounded),

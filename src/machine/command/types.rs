@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::{
     cluster::Members,
     machine::{AuthChange, Caller, Selection},
-    types::{Index, NodeId, RequestId, Revision},
+    types::{Index, NodeId, RequestId, Revision, prefix_end},
 };
 
 /// The content of a log entry: a request and the header that makes its retries safe.
@@ -257,6 +257,17 @@ pub enum Op {
 }
 
 impl Op {
+    /// Returns the operation that stores a value with a lease.
+    #[doc(hidden)]
+    pub fn put_leased(key: Bytes, value: Bytes, lease: i64) -> Op {
+        Op::PutLeased {
+            key,
+            value: Some(value),
+            lease: Some(lease),
+            want_previous: false,
+        }
+    }
+
     /// Returns the operation that stores a value without a lease.
     pub fn put(key: Bytes, value: Bytes) -> Op {
         Op::Put {
@@ -299,6 +310,15 @@ impl KeyRange {
             start: Bytes::from_static(&[0]),
             end: RangeEnd::Unbounded,
         }
+    }
+
+    /// Returns the keys that begin with a prefix.
+    #[doc(hidden)]
+    pub fn with_prefix(prefix: &[u8]) -> KeyRange {
+        let end =
+            prefix_end(prefix).map_or(RangeEnd::Unbounded, |end| RangeEnd::Before(end.into()));
+        let start = Bytes::copy_from_slice(prefix).max(KeyRange::all().start);
+        KeyRange { start, end }
     }
 
     /// Returns true if the range contains the key.

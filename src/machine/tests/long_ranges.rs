@@ -40,6 +40,11 @@ impl LargeMachine {
             .await;
     }
 
+    async fn flush(&mut self) {
+        self.0.checkpoint().await.expect("a flush");
+        self.0.db().flush().await.expect("a table");
+    }
+
     /// Compacts the whole history, and idles.
     async fn compact(&mut self) {
         self.apply(Request::Compact(self.0.revision())).await;
@@ -164,8 +169,7 @@ fn the_space_of_hot_keys_returns_after_a_compaction() {
         for _ in 0..100 {
             machine.put(0..100).await;
         }
-        machine.0.checkpoint().await.expect("a flush");
-        machine.0.db().flush().await.expect("a table");
+        machine.flush().await;
         let before = machine.0.db().stats().bytes();
         machine.compact().await;
         let after = machine.0.db().stats().bytes();
@@ -184,8 +188,7 @@ fn the_space_of_keys_that_later_tables_overwrite_returns_after_a_compaction() {
         let mut machine = LargeMachine::new().await;
         for _ in 0..3 {
             machine.put(0..1_000).await;
-            machine.0.checkpoint().await.expect("a flush");
-            machine.0.db().flush().await.expect("a table");
+            machine.flush().await;
         }
         machine.0.db().settle().await.expect("no error");
         let before = machine.0.db().stats().bytes();
@@ -237,8 +240,7 @@ fn lists_of_overwritten_keys_agree_with_the_store_and_then_read_no_block() {
         for _ in 0..10 {
             machine.put(0..300).await;
         }
-        machine.0.checkpoint().await.expect("a flush");
-        machine.0.db().flush().await.expect("a table");
+        machine.flush().await;
         let (reader, mut rng) = (machine.0.reader(), sisyphus_base::rng::Rng::new(1));
         let blocks = || reader.stats().cache_hits + reader.stats().cache_misses;
         let mut without_blocks = 0;
@@ -281,8 +283,7 @@ fn a_list_of_the_past_does_not_displace_that_of_the_present() {
         for _ in 0..10 {
             machine.put(0..300).await;
         }
-        machine.0.checkpoint().await.expect("a flush");
-        machine.0.db().flush().await.expect("a table");
+        machine.flush().await;
         let reader = machine.0.reader();
         let blocks = || reader.stats().cache_hits + reader.stats().cache_misses;
         let list = async |revision| {
@@ -305,4 +306,13 @@ fn a_list_of_the_past_does_not_displace_that_of_the_present() {
         assert!(list(past).await > 0);
         assert_eq!(list(0).await, 0);
     });
+}
+
+#[test]
+fn the_keys_with_a_prefix_end_before_the_next_prefix() {
+    let end = |prefix: &[u8]| KeyRange::with_prefix(prefix).end;
+    assert_eq!(end(b"ab"), RangeEnd::Before("ac".into()));
+    assert_eq!(end(b"a\xff\xff"), RangeEnd::Before("b".into()));
+    assert_eq!(end(b"\xff"), RangeEnd::Unbounded);
+    assert_eq!(KeyRange::with_prefix(b""), KeyRange::all());
 }

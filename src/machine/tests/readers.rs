@@ -38,11 +38,7 @@ fn a_reader_sees_whole_transactions_and_never_goes_back() {
 }
 
 fn put_much(key: &'static str) -> Op {
-    Op::Put {
-        key: bytes(key),
-        value: vec![b'x'; 2000].into(),
-        want_previous: false,
-    }
+    Op::put(bytes(key), vec![b'x'; 2000].into())
 }
 
 async fn read_to_the_end(receiver: &mpsc::Receiver<Reader>) {

@@ -52,12 +52,7 @@ async fn apply(machine: &mut Machine, request: Request) -> Outcome {
 async fn filled(disk: &MemDisk, deletion_bytes_max: usize) -> Machine {
     let mut machine = open_with(disk, deletion_bytes_max).await;
     machine.state.version = 2;
-    let put = |number| Op::PutLeased {
-        key: key(number),
-        value: Some(bytes("value")),
-        lease: Some(LEASE * (number as i64 % 2)),
-        want_previous: false,
-    };
+    let put = |number| Op::put_leased(key(number), bytes("value"), LEASE * (number as i64 % 2));
     let (id, ttl_s) = (LEASE, 60);
     let puts = Request::Txn(always((0..KEYS).map(put).collect()));
     for request in [Request::LeaseGrant { id, ttl_s }, puts] {

@@ -8,20 +8,15 @@ use axum::{
     http::{HeaderMap, Uri, header},
     response::Response,
 };
-use bytes::Bytes;
 
 use super::{
-    App,
-    error::HttpResult,
-    kv::{REVISION, add_staleness},
-    lines::PageLines,
-    memory::no_memory,
-    request::Params,
+    App, error::HttpResult, kv::REVISION, lines::PageLines, memory::no_memory, request::Params,
 };
 use crate::{
+    api::request::add_staleness,
     connections::{HeldResponse, RequestMemory, UNCOUNTED_BYTES},
-    gateway::{Consistency, GatewayError, ReadReply, admission::AdmittedRequest},
-    machine::{Caller, KeyRange, Page, Query, RangeEnd},
+    gateway::{Consistency, GatewayResult, ReadReply, admission::AdmittedRequest},
+    machine::{Caller, KeyRange, Page, Query},
     pieces::{BodyClosed, PieceWriter},
     types::key_after,
 };
@@ -66,7 +61,7 @@ pub(super) async fn list(
             revision: params.number("revision")?,
             limit: limit.min(PAGE_KEYS),
             skip_count: true,
-            ..Query::of(prefix_range(prefix))
+            ..Query::of(KeyRange::with_prefix(&prefix))
         },
         remaining: limit,
         memory: memory.map(|Extension(memory)| memory),
@@ -91,7 +86,7 @@ pub(super) async fn list(
 }
 
 impl KeyListing {
-    async fn next_page(&mut self) -> Result<ReadReply, GatewayError> {
+    async fn next_page(&mut self) -> GatewayResult<ReadReply> {
         let gateway = &self.app.gateway;
         let context = gateway.context(self.timeout);
         let context = context.for_caller(self.caller.clone());
@@ -107,7 +102,7 @@ impl KeyListing {
     }
 
     /// Returns the memory of a page, if it counts. Errors: there is none.
-    fn hold(&self, page: &Page) -> Result<Option<HeldResponse>, GatewayError> {
+    fn hold(&self, page: &Page) -> GatewayResult<Option<HeldResponse>> {
         let bytes = page
             .kvs
             .iter()
@@ -156,43 +151,5 @@ impl KeyListing {
         };
         self.query.keys.start = key_after(&last.key).into();
         true
-    }
-}
-
-/// Returns the range of all keys with `prefix`, or of all keys if it is empty.
-fn prefix_range(prefix: Bytes) -> KeyRange {
-    // The end is the prefix with its last byte below 255 incremented, and the rest removed.
-    let mut end = prefix.to_vec();
-    while end.pop_if(|last| *last == u8::MAX).is_some() {}
-    let end = match end.last_mut() {
-        Some(last) => {
-            *last += 1;
-            RangeEnd::Before(end.into())
-        }
-        None => RangeEnd::Unbounded,
-    };
-    let start = match prefix.is_empty() {
-        true => Bytes::from_static(&[0]),
-        false => prefix,
-    };
-    KeyRange { start, end }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_prefix_range_ends_before_the_next_prefix() {
-        let end = |prefix: &'static [u8]| prefix_range(Bytes::from_static(prefix)).end;
-        assert_eq!(end(b"ab"), RangeEnd::Before("ac".into()));
-        assert_eq!(end(b"a\xff\xff"), RangeEnd::Before("b".into()));
-        assert_eq!(end(b"\xff"), RangeEnd::Unbounded);
-        assert_eq!(end(b""), RangeEnd::Unbounded);
-        assert_eq!(
-            prefix_range(Bytes::new()).start,
-            &[0][..],
-            "keys are never empty"
-        );
     }
 }

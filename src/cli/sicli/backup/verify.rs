@@ -48,8 +48,7 @@ pub(super) async fn run(args: &BackupArgs, output: &Output) -> CommandResult {
     let value = json!({
         "name": name, "contents": contents, "changes_until": changes_until, "survivor": survivor,
     });
-    output.answer(&text, &value)?;
-    Ok(0)
+    output.success(&text, &value)
 }
 
 /// Verifies a file in etcd's format. It has its keys in no order, so their number and their checksum are unknown.
@@ -65,6 +64,5 @@ async fn etcd_file(file: Arc<dyn File>, name: &str, output: &Output) -> CommandR
     });
     let value =
         json!({ "name": name, "contents": contents, "changes_until": null, "survivor": null });
-    output.answer(&text, &value)?;
-    Ok(0)
+    output.success(&text, &value)
 }

@@ -135,8 +135,7 @@ pub(super) async fn run(args: &RecordArgs, common: &Common, output: &Output) -> 
             "\n{requests} could not be recorded: the file marks their keys, and cannot be proved linearizable"
         );
     }
-    output.answer(&text, &json!({ "recorded": recorded, "skipped": skipped }))?;
-    Ok(0)
+    output.success(&text, &json!({ "recorded": recorded, "skipped": skipped }))
 }
 
 /// Serves clients without end.
