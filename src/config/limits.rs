@@ -131,169 +131,12 @@ impl Limits {
     }
 }
 
-/// The valid range of a limit: name, accessor, minimum, maximum, unit.
-type Bound = (&'static str, fn(&Limits) -> u64, u64, u64, &'static str);
-
-/// The valid range of every limit. A maximum is either implausibly high or set by another bound, such as
-/// the size of a message between peers.
-const BOUNDS: [Bound; 24] = [
-    (
-        "key_bytes_max",
-        |l| l.key_bytes_max as u64,
-        1,
-        KEY_BYTES_MAX as u64,
-        "bytes of a key",
-    ),
-    (
-        "value_bytes_max",
-        |l| l.value_bytes_max as u64,
-        1,
-        VALUE_BYTES_MAX as u64,
-        "bytes of a value",
-    ),
-    ("tick_ms", |l| l.tick_ms, 1, 10_000, "milliseconds"),
-    (
-        "heartbeat_ticks",
-        |l| l.heartbeat_ticks.into(),
-        1,
-        1_000,
-        "ticks",
-    ),
-    (
-        "election_ticks",
-        |l| l.election_ticks.into(),
-        2,
-        10_000,
-        "ticks",
-    ),
-    ("priority", |l| l.priority.into(), 0, 3, ""),
-    (
-        "clock_drift_ppm_max",
-        |l| l.clock_drift_ppm_max.into(),
-        0,
-        500_000,
-        "parts per million",
-    ),
-    (
-        "memtable_bytes",
-        |l| l.memtable_bytes as u64,
-        1 << 10,
-        4 << 30,
-        "bytes of memory",
-    ),
-    (
-        "table_bytes",
-        |l| l.table_bytes as u64,
-        1 << 10,
-        4 << 30,
-        "bytes of a file",
-    ),
-    (
-        "level0_tables_max",
-        |l| l.level0_tables_max as u64,
-        1,
-        1_000,
-        "tables",
-    ),
-    (
-        "cache_bytes",
-        |l| l.cache_bytes as u64,
-        0,
-        64 << 30,
-        "bytes of memory",
-    ),
-    (
-        "segment_bytes",
-        |l| l.segment_bytes as u64,
-        4 << 10,
-        1 << 30,
-        "bytes of a file",
-    ),
-    (
-        "log_entries_kept",
-        |l| l.log_entries_kept,
-        1,
-        1 << 32,
-        "entries",
-    ),
-    (
-        "log_bytes_kept",
-        |l| l.log_bytes_kept,
-        1 << 10,
-        64 << 30,
-        "bytes of memory",
-    ),
-    (
-        "disk_reserve_bytes",
-        |l| l.disk_reserve_bytes,
-        0,
-        1 << 40,
-        "bytes of the disk",
-    ),
-    (
-        "snapshot_chunk_bytes",
-        |l| l.snapshot_chunk_bytes as u64,
-        1 << 10,
-        4 << 20,
-        "bytes of a message",
-    ),
-    (
-        "snapshot_bytes_per_second",
-        |l| l.snapshot_bytes_per_second,
-        64 << 10,
-        1 << 40,
-        "bytes per second",
-    ),
-    (
-        "append_bytes_max",
-        |l| l.append_bytes_max as u64,
-        1 << 10,
-        32 << 20,
-        "bytes of a message",
-    ),
-    (
-        "inflight_bytes_max",
-        |l| l.inflight_bytes_max as u64,
-        1 << 10,
-        4 << 30,
-        "bytes of memory",
-    ),
-    (
-        "uncommitted_bytes_max",
-        |l| l.uncommitted_bytes_max as u64,
-        1 << 10,
-        4 << 30,
-        "bytes of memory",
-    ),
-    (
-        "connections_max",
-        |l| l.connections_max as u64,
-        1,
-        1_000_000,
-        "connections",
-    ),
-    (
-        "message_bytes_max",
-        |l| l.message_bytes_max as u64,
-        1 << 20,
-        64 << 30,
-        "bytes of memory",
-    ),
-    (
-        "slow_request_ms",
-        |l| l.slow_request_ms,
-        1,
-        600_000,
-        "milliseconds",
-    ),
-    (
-        "request_timeout_ms",
-        |l| l.request_timeout_ms,
-        1,
-        600_000,
-        "milliseconds",
-    ),
-];
+/// Lists the fields of `limits`, each with its name, its value, its valid range and the unit of that.
+macro_rules! bounds {
+    ($limits:ident; $($field:ident: $range:expr, $unit:literal;)*) => {
+        [$((stringify!($field), $limits.$field as u64, $range, $unit)),*]
+    };
+}
 
 impl Limits {
     /// Returns the shortest time after which a follower begins an election.
@@ -312,9 +155,36 @@ impl Limits {
 
     /// Validates all limits. Errors: the first one that is out of range.
     pub fn check(&self) -> Result<(), ConfigError> {
-        for (name, read, least, most, unit) in BOUNDS {
-            let value = read(self);
-            if !(least..=most).contains(&value) {
+        // A maximum is either implausibly high or set by another bound, such as the size of a message between peers.
+        let bounds = bounds! { self;
+            key_bytes_max: 1..=KEY_BYTES_MAX as u64, "bytes of a key";
+            value_bytes_max: 1..=VALUE_BYTES_MAX as u64, "bytes of a value";
+            tick_ms: 1..=10_000, "milliseconds";
+            heartbeat_ticks: 1..=1_000, "ticks";
+            election_ticks: 2..=10_000, "ticks";
+            priority: 0..=3, "";
+            clock_drift_ppm_max: 0..=500_000, "parts per million";
+            memtable_bytes: 1 << 10..=4 << 30, "bytes of memory";
+            table_bytes: 1 << 10..=4 << 30, "bytes of a file";
+            level0_tables_max: 1..=1_000, "tables";
+            cache_bytes: 0..=64 << 30, "bytes of memory";
+            segment_bytes: 4 << 10..=1 << 30, "bytes of a file";
+            log_entries_kept: 1..=1 << 32, "entries";
+            log_bytes_kept: 1 << 10..=64 << 30, "bytes of memory";
+            disk_reserve_bytes: 0..=1 << 40, "bytes of the disk";
+            snapshot_chunk_bytes: 1 << 10..=4 << 20, "bytes of a message";
+            snapshot_bytes_per_second: 64 << 10..=1 << 40, "bytes per second";
+            append_bytes_max: 1 << 10..=32 << 20, "bytes of a message";
+            inflight_bytes_max: 1 << 10..=4 << 30, "bytes of memory";
+            uncommitted_bytes_max: 1 << 10..=4 << 30, "bytes of memory";
+            connections_max: 1..=1_000_000, "connections";
+            message_bytes_max: 1 << 20..=64 << 30, "bytes of memory";
+            slow_request_ms: 1..=600_000, "milliseconds";
+            request_timeout_ms: 1..=600_000, "milliseconds";
+        };
+        for (name, value, range, unit) in bounds {
+            if !range.contains(&value) {
+                let (least, most) = range.into_inner();
                 return Err(ConfigError::new(
                     &format!("limits.{name}"),
                     value,

@@ -148,19 +148,13 @@ async fn check(settings: &Settings) -> Result<(), ProgramError> {
 }
 
 /// Logs the replacement of the spellings of release 0.1, if the configuration has them.
-fn warn_of_two_ports(
-    Settings {
-        config,
-        listen_http,
-        ..
-    }: &Settings,
-) {
-    if let Some(http) = listen_http {
-        let listen = config.listen_client();
+fn warn_of_two_ports(settings: &Settings) {
+    if let Some(http) = &settings.listen_http {
+        let listen = settings.config.listen_client();
         tracing::warn!(
             "separate addresses for gRPC and HTTP are deprecated: each of {listen},{http} serves both; use PEER,CLIENT and \
              --listen-client, and give all members the same `history`: this one has \"{}\"",
-            config.history
+            settings.config.history
         );
     }
 }

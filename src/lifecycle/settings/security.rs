@@ -114,49 +114,31 @@ impl SecurityOptions {
     /// Returns a warning for each setting that has no effect, and that existing configurations may have.
     pub fn warnings(&self, config: &Config) -> Vec<String> {
         let (client, peer) = (&config.tls.client, &config.tls.peer);
-        let (no_clients, no_peers) = (!client.is_enabled(), !peer.is_enabled());
-        let (for_peers, for_any) = ("--peer-cert-file", "--cert-file or --peer-cert-file");
-        let none = no_clients && no_peers;
-        let idle = [
-            (
-                "--trusted-ca-file",
-                no_clients && client.trusted_ca_file.is_some(),
-                "--cert-file",
-            ),
-            (
-                "--peer-trusted-ca-file",
-                no_peers && peer.trusted_ca_file.is_some(),
-                for_peers,
-            ),
-            (
-                "--peer-client-cert-auth",
-                no_peers && peer.client_cert_auth,
-                for_peers,
-            ),
-            (
-                "--peer-skip-client-san-verification",
-                no_peers && self.peer_skip_client_san_verification,
-                for_peers,
-            ),
-            (
-                "--tls-min-version",
-                none && !self.tls_min_version.is_empty(),
-                for_any,
-            ),
-            (
-                "--tls-max-version",
-                none && !self.tls_max_version.is_empty(),
-                for_any,
-            ),
-            (
-                "--cipher-suites",
-                none && names(&self.cipher_suites).is_some(),
-                for_any,
-            ),
+        let for_clients = [("--trusted-ca-file", client.trusted_ca_file.is_some())];
+        let skips_names = self.peer_skip_client_san_verification;
+        let for_peers = [
+            ("--peer-trusted-ca-file", peer.trusted_ca_file.is_some()),
+            ("--peer-client-cert-auth", peer.client_cert_auth),
+            ("--peer-skip-client-san-verification", skips_names),
         ];
-        let idle = idle.into_iter().filter(|(_, is_idle, _)| *is_idle);
-        let idle = idle.map(|(flag, _, needed)| {
-            format!("{flag} has no effect without {needed}: the port is not encrypted")
+        let for_any = [
+            ("--tls-min-version", !self.tls_min_version.is_empty()),
+            ("--tls-max-version", !self.tls_max_version.is_empty()),
+            ("--cipher-suites", names(&self.cipher_suites).is_some()),
+        ];
+        let has_any = client.is_enabled() || peer.is_enabled();
+        let groups: [(&[_], _, _); 3] = [
+            (&for_clients, client.is_enabled(), "--cert-file"),
+            (&for_peers, peer.is_enabled(), "--peer-cert-file"),
+            (&for_any, has_any, "--cert-file or --peer-cert-file"),
+        ];
+        let idle = groups.into_iter().flat_map(|(flags, has_effect, needed)| {
+            let idle = flags
+                .iter()
+                .filter(move |(_, is_set)| *is_set && !has_effect);
+            idle.map(move |(flag, _)| {
+                format!("{flag} has no effect without {needed}: the port is not encrypted")
+            })
         });
         let suites = self
             .protocols()

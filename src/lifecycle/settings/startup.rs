@@ -126,36 +126,16 @@ impl StartupOptions {
         self.check_way_in(config)?;
         self.check_http_addresses()?;
         let (listen, tls) = (&config.listen, &config.tls);
-        for (purpose, urls, single, files, flag) in [
-            (
-                "client",
-                &self.listen_client_urls,
-                &listen.client,
-                &tls.client,
-                "--",
-            ),
-            (
-                "client-http",
-                &self.listen_client_http_urls,
-                &None,
-                &tls.client,
-                "--",
-            ),
-            (
-                "peer",
-                &self.listen_peer_urls,
-                &listen.peer,
-                &tls.peer,
-                "--peer-",
-            ),
-            (
-                "metrics",
-                &self.listen_metrics_urls,
-                &listen.metrics,
-                &tls.client,
-                "--",
-            ),
+        for (purpose, urls, single) in [
+            ("client", &self.listen_client_urls, &listen.client),
+            ("client-http", &self.listen_client_http_urls, &None),
+            ("peer", &self.listen_peer_urls, &listen.peer),
+            ("metrics", &self.listen_metrics_urls, &listen.metrics),
         ] {
+            let (files, flag) = match purpose {
+                "peer" => (&tls.peer, "--peer-"),
+                _ => (&tls.client, "--"),
+            };
             let invalid = |problem: &str, remedy: &str| {
                 let field = format!("listen-{purpose}-urls");
                 Err(ConfigError::new(&field, urls.join(","), problem, remedy))
