@@ -7,7 +7,7 @@ use crate::{
         run_blocking,
         task::{Semaphore, timeout},
     },
-    gateway::GatewayError,
+    gateway::{GatewayError, GatewayResult},
 };
 
 /// The number of such works that a node does at a time. Each takes one of the threads that also sync the log.
@@ -32,7 +32,7 @@ impl Offload {
     pub async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, GatewayError> {
+    ) -> GatewayResult<T> {
         let busy = || {
             let reason = "too many large requests are in progress: send fewer at a time";
             GatewayError::Unavailable(reason.into())

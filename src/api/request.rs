@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
+use tonic::codegen::http::HeaderMap;
+
 use crate::{
-    api::etcd::{CLIENT_ID, SEQUENCE, SESSION_START},
+    api::etcd::{BEHIND_ENTRIES, CLIENT_ID, LEADER_HEARD_MS, SEQUENCE, SESSION_START},
     gateway::Gateway,
+    node::Behind,
     types::{Index, RequestId, WriteIdentity},
 };
 
@@ -85,6 +88,16 @@ fn number(name: &str, text: &str, least: u64) -> Result<u64, String> {
     }
 }
 
+/// Adds the maximum staleness to the headers of a stale read's response.
+pub fn add_staleness(headers: &mut HeaderMap, behind: Option<Behind>) {
+    let Some(behind) = behind else {
+        return;
+    };
+    headers.insert(BEHIND_ENTRIES, behind.entries.into());
+    if let Some(ms) = behind.leader_heard_ms {
+        headers.insert(LEADER_HEARD_MS, ms.into());
+    }
+}
 #[cfg(test)]
 mod tests {
     use super::*;

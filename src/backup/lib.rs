@@ -6,7 +6,6 @@ mod backup;
 // The names by which the files of this crate import other layers.
 use sisyphus_base::{codec, rng, types};
 use sisyphus_cluster as cluster;
-use sisyphus_config as config;
 use sisyphus_env as env;
 use sisyphus_machine as machine;
 use sisyphus_node as node;

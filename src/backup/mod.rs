@@ -153,5 +153,5 @@ pub use self::{
     restore::{RestoreTarget, accept, restore_with},
     sent_snapshot::OWN_FORMAT,
     store::store_on,
-    survivor::{save_survivor, save_survivors},
+    survivor::save_survivors,
 };

@@ -3,32 +3,11 @@
 //! No cluster can confirm it. It may lack the last acknowledged writes, and contain some that were never acknowledged. So it is
 //! labelled, and takes no part in pruning, the schedule or the archive of the log.
 
-use std::sync::Arc;
-
 use super::{BackupError, BackupManifest, BackupStore, BackupWriter, piece_bytes};
-use crate::{
-    config::Limits,
-    env::{Clock, Disk},
-    node::{SurvivingState, SurvivorsError, read_survivors},
-};
+use crate::{env::Clock, node::SurvivingState};
 
-/// Saves the state in a data directory with its whole log, and writes nothing there. Returns the name and the manifest.
-/// `on_progress` receives the size of each piece in bytes.
-pub async fn save_survivor(
-    store: &BackupStore,
-    disk: Arc<dyn Disk>,
-    clock: &Clock,
-    on_progress: impl Fn(u64),
-) -> Result<(String, BackupManifest), BackupError> {
-    let state = Box::pin(read_survivors(vec![disk], &Limits::default())).await;
-    let state = state.map_err(|error| match error {
-        SurvivorsError::Unusable(_, error) => error.into(),
-        SurvivorsError::Incomplete(reason) => BackupError::Unavailable(reason),
-    })?;
-    save_survivors(store, state, clock, on_progress).await
-}
-
-/// Does the same for the state that was read from one or more data directories.
+/// Saves the state that was read from data directories. Returns the name and the manifest. `on_progress` receives the size of each
+/// piece in bytes.
 #[doc(hidden)]
 pub async fn save_survivors(
     store: &BackupStore,

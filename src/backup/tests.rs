@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use object_store::{ObjectStore, memory::InMemory, path::Path};
 use ring::digest::{SHA256, digest};
+use sisyphus_config::{HistoryLimit, Limits};
 
 use super::{
     cut::PartSizes,
@@ -13,7 +14,6 @@ use super::{
 };
 use crate::{
     cluster::{Member, Members},
-    config::{HistoryLimit, Limits},
     env::{Clock, Disk, MemDisk, task::block_on},
     machine::{
         ChangeEvent, GrantedLease, KeyValue, Machine, SnapshotSummary, StateImport, VERSION,

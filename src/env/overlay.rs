@@ -214,7 +214,6 @@ impl File for OverlayFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::task::block_on;
 
     async fn content(disk: &dyn Disk, path: &str) -> Bytes {
         let file = disk.open(path).await.unwrap();
@@ -226,36 +225,34 @@ mod tests {
         file.append(bytes.as_bytes()).await.unwrap();
     }
 
-    #[test]
-    fn writes_are_visible_and_the_base_disk_is_unchanged() {
-        block_on(async {
-            let base = MemDisk::new();
-            base.create_dir("d").await.unwrap();
-            for name in ["a", "d/b", "d/c", "d/e"] {
-                put(&base, name, name).await;
-            }
-            let disk = Overlay::new(Arc::new(base.clone()));
-            assert_eq!(disk.list("d").await.unwrap(), ["b", "c", "e"]);
-            let early = disk.open("a").await.unwrap();
-            disk.open("a").await.unwrap().append(b"+").await.unwrap();
-            early.write_at(0, b"A").await.unwrap();
-            assert_eq!(content(&disk, "a").await, "A+");
-            disk.rename("d/b", "d/c").await.unwrap();
-            disk.remove("d/e").await.unwrap();
-            assert_eq!(disk.list("d").await.unwrap(), ["c"]);
-            assert_eq!(content(&disk, "d/c").await, "d/b");
-            put(&disk, "d/e", "new").await;
-            assert!(disk.create("d/e").await.is_err(), "taken in memory");
-            assert!(disk.create("a").await.is_err(), "taken in the base");
-            disk.link("d/e", "d/f").await.unwrap();
-            assert_eq!(content(&disk, "d/f").await, "new");
-            assert_eq!(disk.list("").await.unwrap(), ["a", "d/"]);
-            assert!(disk.open("d/b").await.is_err() && disk.list("x").await.is_err());
+    #[tokio::test]
+    async fn writes_are_visible_and_the_base_disk_is_unchanged() {
+        let base = MemDisk::new();
+        base.create_dir("d").await.unwrap();
+        for name in ["a", "d/b", "d/c", "d/e"] {
+            put(&base, name, name).await;
+        }
+        let disk = Overlay::new(Arc::new(base.clone()));
+        assert_eq!(disk.list("d").await.unwrap(), ["b", "c", "e"]);
+        let early = disk.open("a").await.unwrap();
+        disk.open("a").await.unwrap().append(b"+").await.unwrap();
+        early.write_at(0, b"A").await.unwrap();
+        assert_eq!(content(&disk, "a").await, "A+");
+        disk.rename("d/b", "d/c").await.unwrap();
+        disk.remove("d/e").await.unwrap();
+        assert_eq!(disk.list("d").await.unwrap(), ["c"]);
+        assert_eq!(content(&disk, "d/c").await, "d/b");
+        put(&disk, "d/e", "new").await;
+        assert!(disk.create("d/e").await.is_err(), "taken in memory");
+        assert!(disk.create("a").await.is_err(), "taken in the base");
+        disk.link("d/e", "d/f").await.unwrap();
+        assert_eq!(content(&disk, "d/f").await, "new");
+        assert_eq!(disk.list("").await.unwrap(), ["a", "d/"]);
+        assert!(disk.open("d/b").await.is_err() && disk.list("x").await.is_err());
 
-            assert_eq!(base.list("d").await.unwrap(), ["b", "c", "e"]);
-            for name in ["a", "d/b", "d/c", "d/e"] {
-                assert_eq!(content(&base, name).await, name);
-            }
-        });
+        assert_eq!(base.list("d").await.unwrap(), ["b", "c", "e"]);
+        for name in ["a", "d/b", "d/c", "d/e"] {
+            assert_eq!(content(&base, name).await, name);
+        }
     }
 }

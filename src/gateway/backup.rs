@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Gateway, SHARD};
 use crate::{
-    GatewayError,
+    GatewayError, GatewayResult,
     env::task::timeout,
     machine::{Caller, KeyRange, Snapshot},
     node::{AppliedEntries, RequestError},
@@ -37,7 +37,7 @@ impl Gateway {
         })
     }
 
-    async fn confirmed_snapshot(&self) -> Result<Snapshot, GatewayError> {
+    async fn confirmed_snapshot(&self) -> GatewayResult<Snapshot> {
         let context = self.context(self.request_timeout());
         if !self.await_leader(&context).await {
             return Err(GatewayError::Unavailable("there is no leader".into()));

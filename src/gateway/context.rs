@@ -29,6 +29,11 @@ impl RequestContext {
         RequestContext { identity, ..self }
     }
 
+    /// Returns the context of a write that the cluster makes for this request, under no identity.
+    pub(super) fn of_cluster(&self) -> RequestContext {
+        self.clone().for_caller(Caller::Cluster).identified_by(None)
+    }
+
     /// Sets the caller.
     pub fn for_caller(self, caller: Caller) -> RequestContext {
         RequestContext { caller, ..self }

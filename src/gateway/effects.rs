@@ -13,11 +13,11 @@ use super::{
     validate,
 };
 use crate::{
-    GatewayError,
+    GatewayError, GatewayResult,
     env::{rare, task::timeout},
     machine::{
-        Caller, Expiry, KeyRange, KeyValue, KeysAtRevision, QueryError, Reader, Refusal, Request,
-        Txn, expiry_of, since,
+        Expiry, KeyRange, KeyValue, KeysAtRevision, QueryError, Reader, Refusal, Request, Txn,
+        expiry_of, since,
     },
     node::{Contender, RequestError},
     types::{Revision, ShardId},
@@ -61,7 +61,7 @@ impl Gateway {
         keys: &[(Bytes, bool)],
         consistency: Consistency,
         context: &RequestContext,
-    ) -> Result<KeysAtRevision, GatewayError> {
+    ) -> GatewayResult<KeysAtRevision> {
         (self.read_keys_within(keys, consistency, context, &mut |_| true)).await
     }
 
@@ -72,7 +72,7 @@ impl Gateway {
         consistency: Consistency,
         context: &RequestContext,
         admit: &mut (dyn FnMut(usize) -> bool + Send),
-    ) -> Result<KeysAtRevision, GatewayError> {
+    ) -> GatewayResult<KeysAtRevision> {
         for (key, _) in keys {
             self.traffic.count(key, KeyAccess::Read);
         }
@@ -108,7 +108,7 @@ impl Gateway {
         &self,
         context: &RequestContext,
         is_counted: impl Fn(&[u8]) -> bool,
-    ) -> Result<(Revision, u64), GatewayError> {
+    ) -> GatewayResult<(Revision, u64)> {
         let reader = self.linearizable_reader(context).await?;
         if reader.has_deadlines() {
             self.await_log_time(context).await?;
@@ -123,7 +123,7 @@ impl Gateway {
         &self,
         context: &RequestContext,
         visit: impl Fn(&mut T, &[u8], Option<u64>),
-    ) -> Result<(Revision, T), GatewayError> {
+    ) -> GatewayResult<(Revision, T)> {
         let reader = self.reader_for(Consistency::Stale(0), context).await?;
         let now_ms = self.log_time_ms();
         let visit = |summary: &mut T, key: &[u8], deadline_ms: u64| {
@@ -138,7 +138,7 @@ impl Gateway {
         before_ms: u64,
         context: &RequestContext,
         visit: impl Fn(&mut T, &[u8], u64),
-    ) -> Result<(Revision, T), GatewayError> {
+    ) -> GatewayResult<(Revision, T)> {
         let scan = Box::pin(reader.visit_deadlines(before_ms, visit));
         match (self.await_shards(reader, &KeyRange::all(), context, scan)).await? {
             Ok(found) => Ok(found),
@@ -151,7 +151,7 @@ impl Gateway {
         &self,
         mut kvs: impl Iterator<Item = &'a KeyValue>,
         context: &RequestContext,
-    ) -> Result<(), GatewayError> {
+    ) -> GatewayResult {
         if kvs.any(|kv| Expiry::of(kv.lease).is_some()) {
             self.await_log_time(context).await?;
         }
@@ -175,7 +175,7 @@ impl Gateway {
         consistency: Consistency,
         context: &RequestContext,
         admit: &mut (dyn FnMut(usize) -> bool + Send),
-    ) -> Result<KeysAtRevision, GatewayError> {
+    ) -> GatewayResult<KeysAtRevision> {
         let reader = self.reader_for(consistency, context).await?;
         let mut read_bytes = 0;
         let mut admit = |bytes| {
@@ -206,15 +206,8 @@ impl Gateway {
     }
 
     /// Commits such transactions, all at once. Errors: one of them may not have been applied, which has no effect for the caller.
-    pub async fn expire(
-        &self,
-        overdue: Vec<Txn>,
-        context: &RequestContext,
-    ) -> Result<(), GatewayError> {
-        let context = context
-            .clone()
-            .for_caller(Caller::Cluster)
-            .identified_by(None);
+    pub async fn expire(&self, overdue: Vec<Txn>, context: &RequestContext) -> GatewayResult {
+        let context = context.of_cluster();
         let commit = |txn| self.execute(Request::Txn(txn), &context);
         match try_join_all(overdue.into_iter().map(commit)).await {
             Err(GatewayError::Unknown(reason)) => Err(GatewayError::Unavailable(reason)),
@@ -240,7 +233,7 @@ impl Gateway {
         &self,
         request: Request,
         context: &RequestContext,
-    ) -> Result<bool, GatewayError> {
+    ) -> GatewayResult<bool> {
         if let Request::Txn(txn) | Request::Sequence(txn) = &request {
             validate::txn(txn, &self.limits)?;
             self.traffic.count_txn(txn);
@@ -259,11 +252,8 @@ impl Gateway {
         }
     }
 
-    async fn enable_deadlines(&self, context: &RequestContext) -> Result<(), GatewayError> {
-        let context = context
-            .clone()
-            .for_caller(Caller::Cluster)
-            .identified_by(None);
+    async fn enable_deadlines(&self, context: &RequestContext) -> GatewayResult {
+        let context = context.of_cluster();
         match self.execute(Request::EnableDeadlines, &context).await {
             Ok(_) => Ok(()),
             Err(GatewayError::Unknown(reason)) => Err(GatewayError::Unavailable(reason)),
@@ -280,7 +270,7 @@ impl Gateway {
         key: &Bytes,
         since: Revision,
         context: &RequestContext,
-    ) -> Result<bool, GatewayError> {
+    ) -> GatewayResult<bool> {
         let reader = self.linearizable_reader(context).await?;
         let (keys, last) = (KeyRange::single(key.clone()), reader.revision());
         let search = async {

@@ -30,6 +30,9 @@ pub enum GatewayError {
     Failed(String),
 }
 
+/// The result of a request.
+pub type GatewayResult<T = ()> = Result<T, GatewayError>;
+
 impl GatewayError {
     /// Returns the error for a released function, with its reason as text.
     pub fn released(self) -> RequestError {

@@ -2,7 +2,7 @@
 
 use super::{Gateway, SHARD};
 use crate::{
-    GatewayError,
+    GatewayResult,
     machine::{Caller, KeyRange, Reader, ScanTurn},
     node::RequestError,
     types::{Revision, Term},
@@ -18,10 +18,7 @@ impl Gateway {
     /// Returns the checksum of all keys of this node at a revision (0: the latest), that revision, and the oldest
     /// readable one.
     #[doc(hidden)]
-    pub async fn hash_keys(
-        &self,
-        revision: Revision,
-    ) -> Result<(u32, Revision, Revision), GatewayError> {
+    pub async fn hash_keys(&self, revision: Revision) -> GatewayResult<(u32, Revision, Revision)> {
         let reader = self.event_reader(&Caller::Cluster)?.stale_from(0);
         let (all, context) = (KeyRange::all(), self.context(self.request_timeout()));
         match (self.await_shards(&reader, &all, &context, Box::pin(reader.hash(revision)))).await? {

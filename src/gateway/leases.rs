@@ -4,7 +4,7 @@ use std::pin::pin;
 
 use super::{Gateway, RequestContext, SHARD, WriteReply};
 use crate::{
-    GatewayError,
+    GatewayError, GatewayResult,
     env::task::timeout,
     machine::{Access, AuthError, Expiry, KeyRange, QueryError, REPLY_BYTES_MAX, Refusal, Request},
     node::LeaseResult,
@@ -30,7 +30,7 @@ impl Gateway {
         id: i64,
         ttl_s: u64,
         context: &RequestContext,
-    ) -> Result<(i64, u64, WriteReply), GatewayError> {
+    ) -> GatewayResult<(i64, u64, WriteReply)> {
         self.check_room_for_lease()?;
         let ttl_s = ttl_s.max(self.lease_ttl_min());
         loop {
@@ -52,7 +52,7 @@ impl Gateway {
         &self,
         id: i64,
         context: &RequestContext,
-    ) -> Result<WriteReply, GatewayError> {
+    ) -> GatewayResult<WriteReply> {
         self.execute_when_supported(Request::LeaseRevoke(id), context)
             .await
     }
@@ -63,7 +63,7 @@ impl Gateway {
         &self,
         id: i64,
         context: &RequestContext,
-    ) -> Result<Option<LeaseTime>, GatewayError> {
+    ) -> GatewayResult<Option<LeaseTime>> {
         let settings = self.recent_settings(context).await?;
         if !settings.auth.is_unrestricted(&context.caller) {
             self.check_lease_holder(id, context).await?;
@@ -84,7 +84,7 @@ impl Gateway {
         &self,
         id: i64,
         context: &RequestContext,
-    ) -> Result<Option<LeaseTime>, GatewayError> {
+    ) -> GatewayResult<Option<LeaseTime>> {
         if let Some(expiry @ Expiry::At(_)) = Expiry::of(id)
             && self.linearizable_reader(context).await?.has_deadlines()
         {
@@ -106,7 +106,7 @@ impl Gateway {
 
     /// Returns the ids of all leases, ascending. Users see those of keys that they may read.
     #[doc(hidden)]
-    pub async fn lease_ids(&self, context: &RequestContext) -> Result<Vec<i64>, GatewayError> {
+    pub async fn lease_ids(&self, context: &RequestContext) -> GatewayResult<Vec<i64>> {
         let (count, _) = self.host.stale(SHARD)?.lease_count();
         self.reserve_response(count * LISTED_BYTES, context).await?;
         let LeaseResult::All(mut ids) = self.ask_for_leases(LeaseRequest::List, context).await?
@@ -137,7 +137,7 @@ impl Gateway {
         id: i64,
         access: Access,
         context: &RequestContext,
-    ) -> Result<Vec<bytes::Bytes>, GatewayError> {
+    ) -> GatewayResult<Vec<bytes::Bytes>> {
         let reader = &self.linearizable_reader(context).await?;
         let bytes_max = self.limits.message_bytes_max.max(REPLY_BYTES_MAX);
         let bytes_of = |keys: &Vec<bytes::Bytes>| {
@@ -163,7 +163,7 @@ impl Gateway {
         &self,
         id: i64,
         context: &RequestContext,
-    ) -> Result<(), GatewayError> {
+    ) -> GatewayResult {
         let reader = self.linearizable_reader(context).await?;
         let read = pin!(reader.check_lease(id, Access::Write));
         let result = (self.await_shards(&reader, &KeyRange::all(), context, read)).await?;
@@ -174,7 +174,7 @@ impl Gateway {
         &self,
         request: LeaseRequest,
         context: &RequestContext,
-    ) -> Result<LeaseResult, GatewayError> {
+    ) -> GatewayResult<LeaseResult> {
         loop {
             let asked = self.host.lease(SHARD, request, self.expiry_us(context));
             let reason = match timeout(self.remaining(context), asked).await {
@@ -194,7 +194,7 @@ impl Gateway {
         &self,
         request: Request,
         context: &RequestContext,
-    ) -> Result<WriteReply, GatewayError> {
+    ) -> GatewayResult<WriteReply> {
         let mut attempts = self.limits.request_timeout_ms / self.limits.tick_ms;
         loop {
             match self.execute(request.clone(), context).await {

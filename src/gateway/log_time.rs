@@ -10,9 +10,9 @@ use parking_lot::Mutex;
 
 use super::{Gateway, RequestContext};
 use crate::{
-    GatewayError,
+    GatewayError, GatewayResult,
     env::task::{Semaphore, timeout},
-    machine::{Caller, Request},
+    machine::Request,
     types::Term,
 };
 
@@ -63,7 +63,7 @@ impl Gateway {
     /// Waits until this node's estimate of the log time is that of the leader. It returns at once, except after a start, an election
     /// or a lag. Errors: no entry can be committed, which has no effect for the caller.
     #[doc(hidden)]
-    pub async fn await_log_time(&self, context: &RequestContext) -> Result<(), GatewayError> {
+    pub async fn await_log_time(&self, context: &RequestContext) -> GatewayResult {
         if self.is_log_time_confirmed() {
             return Ok(());
         }
@@ -81,8 +81,8 @@ impl Gateway {
         confirmed.is_some_and(|confirmed| confirmed.covers(self.read_clocks()))
     }
 
-    async fn confirm_log_time(&self, context: &RequestContext) -> Result<(), GatewayError> {
-        let context = (context.clone().for_caller(Caller::Cluster)).identified_by(None);
+    async fn confirm_log_time(&self, context: &RequestContext) -> GatewayResult {
+        let context = context.of_cluster();
         // The stamp would age behind entries that this node has yet to apply.
         self.linearizable_reader(&context).await?;
         let term = self.term();

@@ -10,6 +10,7 @@
 //! the latest state: it proposes a request, forwards it, or queues it until there is a leader.
 //!
 //! * `admission`: the share of each client in the thread and the memory of the node.
+//! * `error`, `former`: errors with typed reasons; the released methods, which return them with texts.
 //! * `context`: the caller, the identity and the deadline of a request.
 //! * `read`, `write` and `admin`: the three kinds of requests.
 //! * `effects`: the requests of a front end that executes commands by itself.
@@ -102,7 +103,7 @@ use self::{
 pub use self::{
     backup::with_snapshot_remedy,
     ceilings::Ceiling,
-    error::GatewayError,
+    error::{GatewayError, GatewayResult},
     placement::PlacementCommand,
     prefixes::{PrefixSize, PrefixSizes, PrefixTraffic},
     recovery::ShardRecovery,

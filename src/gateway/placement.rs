@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{Gateway, RequestContext, SHARD};
 use crate::{
-    GatewayError,
+    GatewayError, GatewayResult,
     machine::{
         PlacementChange, REPLICA_COUNTS, SYSTEM_VOTER_COUNTS, ShardCommand, ShardLeader,
         ShardPlacement, SlotMap, since,
@@ -101,7 +101,7 @@ impl Gateway {
         &self,
         command: Option<PlacementCommand>,
         context: &RequestContext,
-    ) -> Result<ShardPlacement, GatewayError> {
+    ) -> GatewayResult<ShardPlacement> {
         if let Some(command) = command {
             self.place(command, context).await?;
         }
@@ -112,11 +112,11 @@ impl Gateway {
     pub(super) async fn latest_placement(
         &self,
         context: &RequestContext,
-    ) -> Result<ShardPlacement, GatewayError> {
+    ) -> GatewayResult<ShardPlacement> {
         self.linearizable_reader(context).await?;
         self.check_root(context)?;
         let whole = "the cluster has one shard, which every member stores: see `sicli shard split`";
-        (self.placement()).ok_or_else(|| GatewayError::Invalid(whole.to_owned().into()))
+        (self.placement()).ok_or_else(|| GatewayError::Invalid(whole.into()))
     }
 
     /// Executes a command, and returns before the replicas have moved.
@@ -124,7 +124,7 @@ impl Gateway {
         &self,
         command: PlacementCommand,
         context: &RequestContext,
-    ) -> Result<(), GatewayError> {
+    ) -> GatewayResult {
         loop {
             let placement = self.latest_placement(context).await?;
             let planned = command.plan(&placement, &self.space_alarms());

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::{Consistency, Gateway, RequestContext, admission::AdmittedRequest};
 use crate::{
-    GatewayError,
+    GatewayError, GatewayResult,
     env::{
         rare,
         task::{timeout, yield_now},
@@ -42,7 +42,7 @@ impl Gateway {
         lease: i64,
         value: Bytes,
         context: &RequestContext,
-    ) -> Result<(QueuePlace, bool), GatewayError> {
+    ) -> GatewayResult<(QueuePlace, bool)> {
         let key = Bytes::from([name, &format!("/{lease:x}").into_bytes()[..]].concat());
         let txn = Txn {
             compares: vec![Compare::of(
@@ -50,12 +50,7 @@ impl Gateway {
                 Relation::Equal,
                 Target::CreateRevision(0),
             )],
-            success: vec![Op::PutLeased {
-                key: key.clone(),
-                value: Some(value),
-                lease: Some(lease),
-                want_previous: false,
-            }],
+            success: vec![Op::put_leased(key.clone(), value, lease)],
             failure: vec![Op::Range(Query::of(KeyRange::single(key.clone())))],
         };
         let reply = self.transact(txn, context).await?.reply;
@@ -78,7 +73,7 @@ impl Gateway {
         name: &Bytes,
         mut place: QueuePlace,
         context: &RequestContext,
-    ) -> Result<QueuePlace, GatewayError> {
+    ) -> GatewayResult<QueuePlace> {
         loop {
             let (queue, revision) = self.queue(name, context).await?;
             // Another call with this lease may have created the key again, at the end of the queue.
@@ -111,7 +106,7 @@ impl Gateway {
         &self,
         name: &Bytes,
         context: &RequestContext,
-    ) -> Result<(Option<KeyValue>, Revision), GatewayError> {
+    ) -> GatewayResult<(Option<KeyValue>, Revision)> {
         let (queue, revision) = self.queue(name, context).await?;
         let head = queue.into_iter().min_by_key(|kv| kv.create_revision);
         Ok((head, revision))
@@ -168,7 +163,7 @@ impl Gateway {
         &self,
         name: &Bytes,
         context: &RequestContext,
-    ) -> Result<(Vec<KeyValue>, Revision), GatewayError> {
+    ) -> GatewayResult<(Vec<KeyValue>, Revision)> {
         // Its response is small, and may follow much later.
         AdmittedRequest::current().inspect(|request| request.forgo_reservations());
         let query = Query {

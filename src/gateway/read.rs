@@ -12,7 +12,7 @@ use super::{
     validate,
 };
 use crate::{
-    GatewayError,
+    GatewayError, GatewayResult,
     env::{rare, task::timeout},
     machine::{
         Caller, Footprint, MachineError, Op, OpResult, Page, Query, QueryError, Reader, Refusal,
@@ -54,7 +54,7 @@ impl Gateway {
         query: Query,
         consistency: Consistency,
         context: &RequestContext,
-    ) -> Result<ReadReply, GatewayError> {
+    ) -> GatewayResult<ReadReply> {
         validate::query(&query)?;
         self.read_valid(query, consistency, context).await
     }
@@ -65,7 +65,7 @@ impl Gateway {
         query: Query,
         consistency: Consistency,
         context: &RequestContext,
-    ) -> Result<ReadReply, GatewayError> {
+    ) -> GatewayResult<ReadReply> {
         let began_us = self.clock.now_us();
         if consistency == Consistency::Linearizable {
             // The disk works while the quorum is asked.
@@ -131,7 +131,7 @@ impl Gateway {
         &self,
         txn: Txn,
         context: &RequestContext,
-    ) -> Result<WriteReply, GatewayError> {
+    ) -> GatewayResult<WriteReply> {
         let Some(reader) = self.reader_unless_stalled(context).await? else {
             return self.execute(Request::Txn(txn), context).await;
         };
@@ -154,7 +154,7 @@ impl Gateway {
         &self,
         result: Result<T, QueryError>,
         context: &RequestContext,
-    ) -> Result<T, GatewayError> {
+    ) -> GatewayResult<T> {
         match result {
             Ok(found) => Ok(found),
             Err(error) => Err(self.read_error(error, &context.caller).await.into()),
@@ -206,7 +206,7 @@ impl Gateway {
         &self,
         query: Query,
         context: &RequestContext,
-    ) -> Result<ReadReply, GatewayError> {
+    ) -> GatewayResult<ReadReply> {
         rare::probe("the leader executed a read for a node with a stalled disk");
         let txn = Txn::of(Op::Range(query));
         let unavailable = |reason| GatewayError::Unavailable(reason);

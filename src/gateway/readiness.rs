@@ -1,7 +1,7 @@
 //! The readiness of a node. Probes check a read and the replicas; the health service and systemd wait for the replicas alone.
 
 use super::{Consistency, Gateway, RequestContext};
-use crate::{GatewayError, machine::Txn};
+use crate::{GatewayError, GatewayResult, machine::Txn};
 
 #[doc(hidden)]
 impl Gateway {
@@ -11,7 +11,7 @@ impl Gateway {
         &self,
         consistency: Consistency,
         context: &RequestContext,
-    ) -> Result<(), GatewayError> {
+    ) -> GatewayResult {
         match consistency {
             Consistency::Linearizable => {
                 self.read_txn(Txn::default(), context).await?;
@@ -23,7 +23,7 @@ impl Gateway {
     }
 
     /// Waits until this node holds its replicas of data shards, caught up and verified. Errors: what it lacks at the deadline.
-    pub async fn await_replicas(&self, context: &RequestContext) -> Result<(), GatewayError> {
+    pub async fn await_replicas(&self, context: &RequestContext) -> GatewayResult {
         let reported = self.host.reported_revisions();
         while let Some(reason) = self.host.lacks_replicas(&reported, self.absence()) {
             if !self.pause(context).await {

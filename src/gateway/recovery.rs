@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 
 use super::{Gateway, RequestContext};
 use crate::{
-    GatewayError,
+    GatewayError, GatewayResult,
     env::task::timeout,
     machine::{PlacedShard, ReplicaState, ShardCommand, ShardOrder, since},
     node::RequestError,
@@ -64,7 +64,7 @@ impl Gateway {
         chosen: Option<NodeId>,
         is_confirmed: bool,
         context: &RequestContext,
-    ) -> Result<ShardRecovery, GatewayError> {
+    ) -> GatewayResult<ShardRecovery> {
         loop {
             let placement = self.latest_placement(context).await?;
             let placed = placement.find(shard).map_err(RequestError::Invalid)?;

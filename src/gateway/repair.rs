@@ -2,7 +2,7 @@
 
 use super::{Gateway, RequestContext};
 use crate::{
-    GatewayError,
+    GatewayError, GatewayResult,
     machine::{Reply, ShardCommand, since},
     types::{NodeId, Revision, ShardId},
 };
@@ -15,7 +15,7 @@ impl Gateway {
         shard: ShardId,
         member: NodeId,
         context: &RequestContext,
-    ) -> Result<(), GatewayError> {
+    ) -> GatewayResult {
         let own = self.host.id();
         if member != own {
             let reason = format!("this is {own}: add the address of {member} to the endpoints");
@@ -31,7 +31,7 @@ impl Gateway {
 
     /// Has all data shards take the leases and users of the system group, and continue above every earlier revision. Returns
     /// their new revision, before they have reached it. The call may be repeated.
-    pub async fn reconcile(&self, context: &RequestContext) -> Result<Revision, GatewayError> {
+    pub async fn reconcile(&self, context: &RequestContext) -> GatewayResult<Revision> {
         loop {
             let reader = self.linearizable_reader(context).await?;
             self.check_root(context)?;

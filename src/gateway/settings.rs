@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use super::{Gateway, RequestContext, SHARD, WriteReply};
 use crate::{
-    GatewayError,
+    GatewayResult,
     cluster::{AdminError, AdminErrorKind},
     machine::{AuthChange, AuthError, Caller, ClusterSettings, Refusal, Request},
     node::RequestError,
@@ -77,7 +77,7 @@ impl Gateway {
         &self,
         change: AuthChange,
         context: &RequestContext,
-    ) -> Result<WriteReply, GatewayError> {
+    ) -> GatewayResult<WriteReply> {
         self.execute_when_supported(Request::Auth(change), context)
             .await
     }
@@ -90,7 +90,7 @@ impl Gateway {
         member: NodeId,
         is_active: bool,
         context: &RequestContext,
-    ) -> Result<WriteReply, GatewayError> {
+    ) -> GatewayResult<WriteReply> {
         if is_active && member.0 != 0 && self.members().get(member).is_none() {
             return Err(AdminError::new(AdminErrorKind::NotFound, "member not found").into());
         }
@@ -105,7 +105,7 @@ impl Gateway {
         member: NodeId,
         is_active: bool,
         context: &RequestContext,
-    ) -> Result<WriteReply, GatewayError> {
+    ) -> GatewayResult<WriteReply> {
         let request = Request::CorruptionAlarm { member, is_active };
         self.execute_when_supported(request, context).await
     }

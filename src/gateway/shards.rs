@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::{Gateway, RequestContext, SHARD};
 use crate::{
-    GatewayError,
+    GatewayError, GatewayResult,
     cluster::Reason,
     env::task::timeout,
     machine::{
@@ -27,7 +27,7 @@ impl Gateway {
         shard: ShardId,
         command: Bytes,
         context: &RequestContext,
-    ) -> Result<LeaderResult, GatewayError> {
+    ) -> GatewayResult<LeaderResult> {
         let result = self
             .host
             .propose(shard, command, self.expiry_us(context))
@@ -49,7 +49,7 @@ impl Gateway {
         &self,
         request: &Request,
         context: &RequestContext,
-    ) -> Result<(), GatewayError> {
+    ) -> GatewayResult {
         let mut leases = match request {
             Request::Txn(txn) | Request::Sequence(txn) => Footprint::of(txn).leases().to_vec(),
             Request::LeaseRevoke(id) => vec![*id],
@@ -80,7 +80,7 @@ impl Gateway {
         keys: &KeyRange,
         context: &RequestContext,
         read: impl Future<Output = T> + Unpin,
-    ) -> impl Future<Output = Result<T, GatewayError>> {
+    ) -> impl Future<Output = GatewayResult<T>> {
         self.await_needed(reader, |map| map.shards_of(keys), context, read)
     }
 
@@ -91,7 +91,7 @@ impl Gateway {
         needs: impl Fn(&SlotMap) -> ShardSet,
         context: &RequestContext,
         mut read: impl Future<Output = T> + Unpin,
-    ) -> Result<T, GatewayError> {
+    ) -> GatewayResult<T> {
         let needed = || reader.slot_map().as_ref().map(&needs).unwrap_or_default();
         while !reader.is_stale()
             && let Some(reason) = self.host.read_refusal(needed)
@@ -141,7 +141,7 @@ impl Gateway {
         command: ShardCommand,
         version: u32,
         context: &RequestContext,
-    ) -> Result<Option<Reply>, GatewayError> {
+    ) -> GatewayResult<Option<Reply>> {
         let result = match self.host.cluster_version(SHARD) >= version {
             true => self.attempt(SHARD, command.encode(), context).await?,
             false => LeaderResult::NotDone(

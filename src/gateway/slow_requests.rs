@@ -8,7 +8,7 @@ use std::sync::{
 
 use super::{Gateway, SHARD};
 use crate::{
-    GatewayError,
+    GatewayResult,
     env::{Clock, LogLimit},
     raft::RoleName,
     rpc::LeaderResult,
@@ -34,7 +34,7 @@ impl SlowRequests {
     }
 
     /// Counts the result of an attempt to write.
-    pub(super) fn count(&self, result: &Result<LeaderResult, GatewayError>) {
+    pub(super) fn count(&self, result: &GatewayResult<LeaderResult>) {
         let is_answered = matches!(
             result,
             Ok(LeaderResult::Applied { .. } | LeaderResult::NoSpace)
@@ -43,17 +43,12 @@ impl SlowRequests {
             self.failed.fetch_add(1, Ordering::Relaxed);
         }
     }
-
-    /// Returns the number of attempts to write that failed.
-    pub(super) fn failed(&self) -> u64 {
-        self.failed.load(Ordering::Relaxed)
-    }
 }
 
 impl Gateway {
     /// The number of attempts to write that failed on this node, or whose outcome is unknown.
     pub fn failed_writes(&self) -> u64 {
-        self.slow.failed()
+        self.slow.failed.load(Ordering::Relaxed)
     }
 
     /// Reports a read that began at `began_us`, had a reader at `ready_us`, and found `keys`, if it was slow.

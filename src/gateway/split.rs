@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Gateway, RequestContext, SHARD};
 use crate::{
-    GatewayError,
+    GatewayError, GatewayResult,
     cluster::Reason,
     machine::{Caller, SHARDS_MAX, ShardCommand, ShardOrder, ShardPhase, since},
 };
@@ -75,7 +75,7 @@ impl Gateway {
 
     /// Begins to split the cluster into so many shards, unless it has them or is preparing them. With 1 it cancels a split that is
     /// being prepared. Errors: the cluster has more shards, or prepares others.
-    pub async fn split(&self, shards: u32, context: &RequestContext) -> Result<(), GatewayError> {
+    pub async fn split(&self, shards: u32, context: &RequestContext) -> GatewayResult {
         self.split_from(SHARDS_MAX, shards, context).await
     }
 }
@@ -87,7 +87,7 @@ impl Gateway {
         present_max: u32,
         shards: u32,
         context: &RequestContext,
-    ) -> Result<(), GatewayError> {
+    ) -> GatewayResult {
         if !(1..=SHARDS_MAX).contains(&shards) {
             let reason = format!("a cluster has 1 to {SHARDS_MAX} shards, not {shards}");
             return Err(GatewayError::Invalid(reason.into()));
@@ -117,7 +117,7 @@ impl Gateway {
     }
 
     /// Cancels the split that is being prepared. Errors: the last one is complete, or completes meanwhile.
-    async fn cancel_split(&self, context: &RequestContext) -> Result<(), GatewayError> {
+    async fn cancel_split(&self, context: &RequestContext) -> GatewayResult {
         let mut counts = self.shard_counts(context).await?;
         let without_split = counts.next.map_or(1, |_| counts.present);
         while counts.next.is_some() {
@@ -134,7 +134,7 @@ impl Gateway {
     }
 
     /// Returns the present numbers to an administrator.
-    async fn shard_counts(&self, context: &RequestContext) -> Result<ShardCounts, GatewayError> {
+    async fn shard_counts(&self, context: &RequestContext) -> GatewayResult<ShardCounts> {
         let reader = self.linearizable_reader(context).await?;
         self.check_root(context)?;
         Ok(ShardCounts {
@@ -150,7 +150,7 @@ impl Gateway {
         counts: ShardCounts,
         shards: u32,
         context: &RequestContext,
-    ) -> Result<(), GatewayError> {
+    ) -> GatewayResult {
         let version = match counts.present {
             1 => since::SHARDS,
             _ => since::FURTHER_SPLITS,

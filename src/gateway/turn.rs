@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use super::{Gateway, QueuePlace, RequestContext};
 use crate::{
-    GatewayError,
+    GatewayError, GatewayResult,
     env::{
         rare,
         task::{oneshot, select, spawn, timeout},
@@ -58,7 +58,7 @@ impl Gateway {
         lease: i64,
         value: Bytes,
         caller: &Caller,
-    ) -> Result<(QueuePlace, i64), GatewayError> {
+    ) -> GatewayResult<(QueuePlace, i64)> {
         loop {
             let (entered, waiting) = oneshot::channel();
             spawn(
@@ -97,8 +97,8 @@ impl Gateway {
     /// Waits until a call is in its queue. Errors: there is a leader, but the outcome stays unknown for the time of a request.
     async fn await_entry(
         &self,
-        mut entered: oneshot::Receiver<Result<QueuedCall, GatewayError>>,
-    ) -> Result<QueuedCall, GatewayError> {
+        mut entered: oneshot::Receiver<GatewayResult<QueuedCall>>,
+    ) -> GatewayResult<QueuedCall> {
         let mut checks = 0;
         let reason = loop {
             match timeout(self.request_timeout() / LEADER_CHECKS, &mut entered).await {
@@ -120,7 +120,7 @@ impl Gateway {
         mut lease: i64,
         value: Bytes,
         caller: Caller,
-        entered: oneshot::Sender<Result<QueuedCall, GatewayError>>,
+        entered: oneshot::Sender<GatewayResult<QueuedCall>>,
     ) {
         let (context, mut created) = (self.step(&caller), Created::default());
         let (keep, kept) = oneshot::channel();
@@ -157,7 +157,7 @@ impl Gateway {
         name: &Bytes,
         place: QueuePlace,
         caller: &Caller,
-    ) -> Result<QueuePlace, GatewayError> {
+    ) -> GatewayResult<QueuePlace> {
         loop {
             let context = self.step(caller);
             match self.wait_for_head(name, place.clone(), &context).await {
@@ -174,13 +174,8 @@ impl Gateway {
         lease: i64,
         value: Bytes,
         caller: &Caller,
-    ) -> Result<Option<QueuePlace>, GatewayError> {
-        let put = Op::PutLeased {
-            key: place.key.clone(),
-            value: Some(value),
-            lease: Some(lease),
-            want_previous: false,
-        };
+    ) -> GatewayResult<Option<QueuePlace>> {
+        let put = Op::put_leased(place.key.clone(), value, lease);
         let txn = only_if(&place, Target::CreateRevision(place.created), put);
         let context = self
             .context(self.request_timeout())

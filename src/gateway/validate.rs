@@ -6,7 +6,7 @@
 use bytes::Bytes;
 
 use crate::{
-    GatewayError,
+    GatewayError, GatewayResult,
     cluster::Reason,
     config::{KEY_BYTES_MAX, Limits},
     machine::{KeyRange, Op, Query, RangeEnd, Txn},
@@ -19,7 +19,7 @@ pub(super) const OPERATIONS_MAX: usize = 128;
 const COMMAND_OVERHEAD: usize = 1 << 20;
 
 /// Validates the numbers of conditions and operations in a transaction and in its nested ones.
-pub(super) fn operation_counts(txn: &Txn, most: usize) -> Result<(), GatewayError> {
+pub(super) fn operation_counts(txn: &Txn, most: usize) -> GatewayResult {
     for (name, count) in [
         ("compare", txn.compares.len()),
         ("success", txn.success.len()),
@@ -41,7 +41,7 @@ pub(super) fn operation_counts(txn: &Txn, most: usize) -> Result<(), GatewayErro
 }
 
 /// Validates the sizes of the parts of a transaction.
-pub(super) fn txn(txn: &Txn, limits: &Limits) -> Result<(), GatewayError> {
+pub(super) fn txn(txn: &Txn, limits: &Limits) -> GatewayResult {
     for compare in &txn.compares {
         bounds(&compare.key, &compare.end)?;
     }
@@ -52,17 +52,17 @@ pub(super) fn txn(txn: &Txn, limits: &Limits) -> Result<(), GatewayError> {
 }
 
 /// Validates a query.
-pub(super) fn query(query: &Query) -> Result<(), GatewayError> {
+pub(super) fn query(query: &Query) -> GatewayResult {
     range(&query.keys)
 }
 
 /// Validates the size of an encoded command.
-pub(super) fn command(command: &Bytes, limits: &Limits) -> Result<(), GatewayError> {
+pub(super) fn command(command: &Bytes, limits: &Limits) -> GatewayResult {
     let most = limits.value_bytes_max + COMMAND_OVERHEAD;
     at_most("bytes in the transaction", command.len(), most, VALUE_LIMIT)
 }
 
-fn operation(op: &Op, limits: &Limits) -> Result<(), GatewayError> {
+fn operation(op: &Op, limits: &Limits) -> GatewayResult {
     match op {
         Op::Put {
             key: bytes,
@@ -88,11 +88,11 @@ fn operation(op: &Op, limits: &Limits) -> Result<(), GatewayError> {
     }
 }
 
-fn range(keys: &KeyRange) -> Result<(), GatewayError> {
+fn range(keys: &KeyRange) -> GatewayResult {
     bounds(&keys.start, &keys.end)
 }
 
-fn bounds(start: &Bytes, end: &RangeEnd) -> Result<(), GatewayError> {
+fn bounds(start: &Bytes, end: &RangeEnd) -> GatewayResult {
     // Clients continue a range, or end it, at the successor of a key: that key with a zero byte.
     let bound = |what, bound: &Bytes| {
         let bytes = bound.len() - usize::from(bound.ends_with(&[0]));
@@ -111,19 +111,19 @@ fn bounds(start: &Bytes, end: &RangeEnd) -> Result<(), GatewayError> {
 const KEY_LIMIT: &str = "`limits.key_bytes_max`";
 const VALUE_LIMIT: &str = "`limits.value_bytes_max`";
 
-fn key(key: &Bytes, most: usize) -> Result<(), GatewayError> {
+fn key(key: &Bytes, most: usize) -> GatewayResult {
     if key.is_empty() {
         return Err(GatewayError::Invalid("the key is empty".into()));
     }
     at_most("bytes in the key", key.len(), most, KEY_LIMIT)
 }
 
-fn value(value: &Bytes, limits: &Limits) -> Result<(), GatewayError> {
+fn value(value: &Bytes, limits: &Limits) -> GatewayResult {
     let most = limits.value_bytes_max;
     at_most("bytes in the value", value.len(), most, VALUE_LIMIT)
 }
 
-fn at_most(what: &str, found: usize, most: usize, set_by: &str) -> Result<(), GatewayError> {
+fn at_most(what: &str, found: usize, most: usize, set_by: &str) -> GatewayResult {
     if found <= most {
         return Ok(());
     }
@@ -139,15 +139,8 @@ mod tests {
     use super::*;
 
     fn put(key_bytes: usize, value_bytes: usize) -> Txn {
-        let op = Op::Put {
-            key: vec![b'k'; key_bytes].into(),
-            value: vec![b'v'; value_bytes].into(),
-            want_previous: false,
-        };
-        Txn {
-            success: vec![op],
-            ..Txn::default()
-        }
+        let op = Op::put(vec![b'k'; key_bytes].into(), vec![b'v'; value_bytes].into());
+        Txn::of(op)
     }
 
     #[test]

@@ -13,7 +13,7 @@ use std::{future::ready, sync::Arc};
 
 use super::{Consistency, Gateway, ReadReply, RequestContext, SHARD, admission::refuse, validate};
 use crate::{
-    GatewayError,
+    GatewayError, GatewayResult,
     env::{
         rare,
         task::{OwnedSemaphorePermit, Semaphore, oneshot, timeout},
@@ -100,7 +100,7 @@ impl Gateway {
         &self,
         pages: &mut RangePages,
         context: &RequestContext,
-    ) -> Result<ReadReply, GatewayError> {
+    ) -> GatewayResult<ReadReply> {
         // A later page begins after a stored key, which may be longer than today's limit.
         if !pages.has_begun {
             validate::query(&pages.query)?;
@@ -119,7 +119,7 @@ impl Gateway {
         query: Query,
         consistency: Consistency,
         context: &RequestContext,
-    ) -> Result<ReadReply, GatewayError> {
+    ) -> GatewayResult<ReadReply> {
         let grow = |bytes| {
             ready(match bytes > range_bytes_max() {
                 true => Err(GatewayError::TooLarge(format!(
@@ -145,14 +145,14 @@ impl Gateway {
     /// keys go to `join` instead of the reply, which returns the memory that they take. Errors: `grow` refuses the first page, or
     /// any page of a query without a limit.
     #[doc(hidden)]
-    pub async fn read_whole_within<F: Future<Output = Result<(), GatewayError>>>(
+    pub async fn read_whole_within<F: Future<Output = GatewayResult>>(
         &self,
         query: Query,
         consistency: Consistency,
         context: &RequestContext,
         grow: impl Fn(usize) -> F,
         mut join: impl FnMut(Vec<KeyValue>) -> usize,
-    ) -> Result<ReadReply, GatewayError> {
+    ) -> GatewayResult<ReadReply> {
         let has_limit = query.limit > 0;
         let mut pages = RangePages::new(query, consistency);
         let mut reply = self.query_page(&mut pages, context).await?;
@@ -196,10 +196,10 @@ impl Gateway {
         context: &RequestContext,
         grow: impl Fn(usize) -> F,
         offload: impl Fn(Box<dyn FnOnce() + Send>) -> O,
-    ) -> Result<ReadReply, GatewayError>
+    ) -> GatewayResult<ReadReply>
     where
-        F: Future<Output = Result<(), GatewayError>>,
-        O: Future<Output = Result<(), GatewayError>>,
+        F: Future<Output = GatewayResult>,
+        O: Future<Output = GatewayResult>,
     {
         if query.count_only {
             return self.query(query, consistency, context).await;
@@ -236,10 +236,7 @@ impl Gateway {
         }
     }
 
-    async fn room_to_join(
-        &self,
-        context: &RequestContext,
-    ) -> Result<OwnedSemaphorePermit, GatewayError> {
+    async fn room_to_join(&self, context: &RequestContext) -> GatewayResult<OwnedSemaphorePermit> {
         let room = self.whole_ranges.0.clone().acquire_owned();
         let room = self.wait_for_room(room, context).await?;
         // Joined ranges outgrow the memory that their first pages have reserved.
@@ -255,7 +252,7 @@ impl Gateway {
         &self,
         room: impl Future<Output = T>,
         context: &RequestContext,
-    ) -> Result<T, GatewayError> {
+    ) -> GatewayResult<T> {
         let room = timeout(self.remaining(context), room).await;
         room.map_err(|_| too_many_ranges())
     }
@@ -270,7 +267,7 @@ impl Gateway {
         &self,
         txn: &Txn,
         context: &RequestContext,
-    ) -> Result<(), GatewayError> {
+    ) -> GatewayResult {
         let mut ops: Vec<&Op> = txn.success.iter().chain(&txn.failure).collect();
         while let Some(op) = ops.pop() {
             match op {
@@ -290,7 +287,7 @@ impl Gateway {
         Ok(())
     }
 
-    async fn await_whole_ranges(&self, context: &RequestContext) -> Result<(), GatewayError> {
+    async fn await_whole_ranges(&self, context: &RequestContext) -> GatewayResult {
         while !self.has_whole_ranges() {
             if !self.pause(context).await {
                 let (needed, version) = (since::WHOLE_RANGES, self.host.cluster_version(SHARD));
@@ -302,11 +299,11 @@ impl Gateway {
 }
 
 /// Does work that may sort candidates of so many bytes, through `offload` if they are many.
-async fn sort<T: Send + 'static, O: Future<Output = Result<(), GatewayError>>>(
+async fn sort<T: Send + 'static, O: Future<Output = GatewayResult>>(
     bytes: usize,
     offload: &impl Fn(Box<dyn FnOnce() + Send>) -> O,
     work: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
-) -> Result<T, GatewayError> {
+) -> GatewayResult<T> {
     if bytes <= INLINE_SORT_BYTES {
         return Ok(work()?);
     }

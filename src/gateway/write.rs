@@ -9,7 +9,7 @@ use super::{
     validate,
 };
 use crate::{
-    GatewayError,
+    GatewayError, GatewayResult,
     cluster::Reason,
     env::{rare, task::timeout},
     machine::{
@@ -32,11 +32,7 @@ pub struct WriteReply {
 impl Gateway {
     /// Executes a transaction; exactly once if the context has an identity.
     #[doc(hidden)]
-    pub async fn transact(
-        &self,
-        txn: Txn,
-        context: &RequestContext,
-    ) -> Result<WriteReply, GatewayError> {
+    pub async fn transact(&self, txn: Txn, context: &RequestContext) -> GatewayResult<WriteReply> {
         validate::operation_counts(&txn, self.operations_max)?;
         validate::txn(&txn, &self.limits)?;
         self.traffic.count_txn(&txn);
@@ -64,7 +60,7 @@ impl Gateway {
         revision: Revision,
         is_physical: bool,
         context: &RequestContext,
-    ) -> Result<WriteReply, GatewayError> {
+    ) -> GatewayResult<WriteReply> {
         let compacted = self.execute(Request::Compact(revision), context).await?;
         if is_physical {
             self.remove_compacted(revision, context).await?;
@@ -77,7 +73,7 @@ impl Gateway {
         &self,
         revision: Revision,
         context: &RequestContext,
-    ) -> Result<(), GatewayError> {
+    ) -> GatewayResult {
         let reader = self.host.stale(SHARD)?;
         while !reader.is_reclaimed(revision) {
             let is_running = self.host.reclaim_space(SHARD).await.is_ok();
@@ -98,7 +94,7 @@ impl Gateway {
         &self,
         request: Request,
         context: &RequestContext,
-    ) -> Result<WriteReply, GatewayError> {
+    ) -> GatewayResult<WriteReply> {
         if matches!(context.caller, Caller::User(_)) {
             Box::pin(self.check_leases(&request, context)).await?;
         }
@@ -196,7 +192,7 @@ impl Gateway {
         shard: ShardId,
         command: Bytes,
         context: &RequestContext,
-    ) -> Result<LeaderResult, GatewayError> {
+    ) -> GatewayResult<LeaderResult> {
         let watched = self.watch_write(shard);
         let result = self.write_to(shard, command, context);
         let result = timeout(self.remaining(context), result)

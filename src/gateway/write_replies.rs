@@ -10,7 +10,7 @@ use super::{
     admission::{is_large, page_bytes, results_bytes},
 };
 use crate::{
-    GatewayError,
+    GatewayResult,
     env::rare,
     machine::{KeyRange, Op, Query, REPLY_BYTES_MAX, RangeEnd, Reply, Txn},
 };
@@ -89,11 +89,7 @@ impl Gateway {
     }
 
     /// Waits for the memory of the reply to a write. Errors: it is not available in time.
-    pub(super) async fn reserve_reply(
-        &self,
-        txn: &Txn,
-        context: &RequestContext,
-    ) -> Result<(), GatewayError> {
+    pub(super) async fn reserve_reply(&self, txn: &Txn, context: &RequestContext) -> GatewayResult {
         let bytes = match self.estimate_reply(txn, context).await {
             Ok(bytes) if is_large(bytes) => {
                 rare::probe("a write reserved the memory of its reply");
@@ -115,11 +111,7 @@ impl Gateway {
     }
 
     /// Returns the memory of the keys that a write may return, in bytes. A range of more than a page counts as the largest reply.
-    async fn estimate_reply(
-        &self,
-        txn: &Txn,
-        context: &RequestContext,
-    ) -> Result<usize, GatewayError> {
+    async fn estimate_reply(&self, txn: &Txn, context: &RequestContext) -> GatewayResult<usize> {
         let patience = self.election_timeout().min(self.remaining(context) / 4);
         let context = self.context(patience).for_caller(context.caller.clone());
         let reader = self.stale_reader(0, &context).await?;

@@ -12,7 +12,7 @@ use crate::{
         rare,
         task::{OwnedSemaphorePermit, Semaphore, select, timeout},
     },
-    gateway::{GatewayError, admission::refuse},
+    gateway::{GatewayResult, admission::refuse},
 };
 
 /// The memory that needs no reservation, in bytes. So small commands never wait for large ones.
@@ -113,7 +113,7 @@ impl Reservation {
     }
 
     /// Grows to cover so many bytes in all. Errors: they are not available within this time.
-    pub async fn cover(&mut self, bytes: usize, patience: Duration) -> Result<(), GatewayError> {
+    pub async fn cover(&mut self, bytes: usize, patience: Duration) -> GatewayResult {
         if self.try_cover(bytes) {
             return Ok(());
         }

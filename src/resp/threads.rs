@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use crate::{
     RespServer,
     env::task::{Semaphore, oneshot, timeout},
-    gateway::{GatewayError, RequestContext},
+    gateway::{GatewayResult, RequestContext},
     meter::too_slow,
 };
 
@@ -113,7 +113,7 @@ impl RespServer {
         lane: ThreadLane,
         context: &RequestContext,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, GatewayError> {
+    ) -> GatewayResult<T> {
         let share = self.threads.share(lane, context.caller.name());
         let all = self.threads.lanes[lane as usize].clone();
         let run = async {

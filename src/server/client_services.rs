@@ -51,6 +51,13 @@ impl Ports<'_> {
         .with_health(self.health.clone(), self.timeline.clone())
     }
 
+    /// Returns the state of gRPC services, which know the callers as the HTTP routes do.
+    pub(super) fn frontend(&self, app: &App) -> Frontend {
+        let (gateway, auth) = (self.gateway.clone(), app.authenticator().clone());
+        let (cluster, limits) = (self.host.status().cluster, &self.settings.config.limits);
+        Frontend::new(gateway, auth, cluster, self.host.id(), limits)
+    }
+
     /// Returns the Maintenance service, which sends snapshots in the configured format.
     fn maintenance(&self, frontend: Frontend) -> MaintenanceService {
         let service = MaintenanceService::new(frontend);
@@ -70,16 +77,9 @@ impl Ports<'_> {
         stopping: watch::Receiver<bool>,
     ) -> ClientHandler {
         let limits = &self.settings.config.limits;
-        let cluster = self.host.status().cluster;
-        let auth = app.authenticator().clone();
-        let frontend = Frontend::new(
-            self.gateway.clone(),
-            auth.clone(),
-            cluster,
-            self.host.id(),
-            limits,
-        )
-        .with_progress_interval(self.settings.api.watch_progress_interval());
+        let frontend = self
+            .frontend(&app)
+            .with_progress_interval(self.settings.api.watch_progress_interval());
         let watches = Arc::new(WatchService::new(frontend.clone(), stopping.clone()));
         let leases = LeaseService::new(frontend.clone(), stopping.clone());
         let queues = ConcurrencyService::new(frontend.clone(), stopping.clone());
@@ -95,7 +95,7 @@ impl Ports<'_> {
         );
         let rules = Arc::new(MessageRules {
             gateway: self.gateway.clone(),
-            auth,
+            auth: app.authenticator().clone(),
             bytes_max: 2 * limits.value_bytes_max + MESSAGE_OVERHEAD,
         });
         let offload = frontend.offload.clone();

@@ -24,12 +24,7 @@ use super::{
     timeline::NodeTimeline,
 };
 use crate::{
-    api::{
-        access::LastingCall,
-        auth::Tokens,
-        grpc::{ClusterService, Frontend},
-        resp::SharedServices,
-    },
+    api::{access::LastingCall, auth::Tokens, grpc::ClusterService, resp::SharedServices},
     cluster::Directory,
     config::Limits,
     env::{
@@ -210,13 +205,10 @@ impl Ports<'_> {
         let tls = security.tls.clone();
         let (directory, traffic) = (self.directory.clone(), self.traffic.clone());
         let service = PeerService::service(directory, inbound, security, traffic, stopping);
-        let (gateway, auth) = (self.gateway.clone(), app.authenticator().clone());
-        let (cluster, limits) = (self.host.status().cluster, &self.settings.config.limits);
-        let frontend = Frontend::new(gateway.clone(), auth, cluster, self.host.id(), limits);
         let handler = PeerHandler {
             streams: ServiceHandler(service),
-            members: ClusterService::new(frontend, self.directory.clone()),
-            gateway,
+            members: ClusterService::new(self.frontend(app), self.directory.clone()),
+            gateway: self.gateway.clone(),
             security: self.certificates.peer.clone(),
             app: app.clone(),
         };

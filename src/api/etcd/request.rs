@@ -177,10 +177,7 @@ fn nested_txn(request: pb::TxnRequest, depth: usize) -> Result<Transaction, Inva
 
 fn single(op: Op) -> Result<Transaction, InvalidRequest> {
     Ok(Transaction {
-        txn: Txn {
-            success: vec![op],
-            ..Txn::default()
-        },
+        txn: Txn::of(op),
         steps: BranchSteps {
             success: vec![ResultStep::Operation(PostProcessing::default())],
             failure: vec![],

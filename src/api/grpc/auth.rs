@@ -10,8 +10,7 @@ use super::{Frontend, errors};
 use crate::{
     api::auth::Passwords,
     gateway::RequestContext,
-    machine,
-    machine::{Access, AuthChange, AuthError, AuthStore, Caller},
+    machine::{self, Access, AuthChange, AuthError, AuthStore, Caller},
     proto::{
         authpb::{Permission, permission::Type},
         etcdserverpb::{
@@ -62,8 +61,7 @@ impl AuthService {
         let changed = self.frontend.gateway.change_auth(change, context).await;
         let changed = changed.map_err(errors::of_request)?;
         tracing::info!(target: "audit", user = context.caller.name(), "{text}");
-        let header = self.frontend.header(changed.reply.revision, changed.term);
-        Ok(header.encode())
+        Ok(self.frontend.header_of(&changed))
     }
 
     /// Returns what `read` finds among the latest users and roles, if the caller is an administrator, or if `is_own` tells
@@ -115,9 +113,8 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthEnableRequest>,
     ) -> Result<Response<AuthEnableResponse>, Status> {
-        let header = self
-            .change("Auth/AuthEnable", &request, self.frontend.auth.enable())
-            .await?;
+        let change = self.frontend.auth.enable();
+        let header = self.change("Auth/AuthEnable", &request, change).await?;
         Ok(Response::new(AuthEnableResponse { header }))
     }
 
@@ -125,9 +122,8 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthDisableRequest>,
     ) -> Result<Response<AuthDisableResponse>, Status> {
-        let header = self
-            .change("Auth/AuthDisable", &request, AuthChange::Disable)
-            .await?;
+        let change = AuthChange::Disable;
+        let header = self.change("Auth/AuthDisable", &request, change).await?;
         Ok(Response::new(AuthDisableResponse { header }))
     }
 
@@ -223,9 +219,8 @@ impl Auth for AuthService {
         request: Request<AuthUserDeleteRequest>,
     ) -> Result<Response<AuthUserDeleteResponse>, Status> {
         let AuthUserDeleteRequest { name } = request.get_ref().clone();
-        let header = self
-            .change("Auth/UserDelete", &request, AuthChange::DeleteUser(name))
-            .await?;
+        let change = AuthChange::DeleteUser(name);
+        let header = self.change("Auth/UserDelete", &request, change).await?;
         Ok(Response::new(AuthUserDeleteResponse { header }))
     }
 
@@ -257,13 +252,8 @@ impl Auth for AuthService {
         request: Request<AuthUserGrantRoleRequest>,
     ) -> Result<Response<AuthUserGrantRoleResponse>, Status> {
         let AuthUserGrantRoleRequest { user, role } = request.get_ref().clone();
-        let header = self
-            .change(
-                "Auth/UserGrantRole",
-                &request,
-                AuthChange::GrantRole { user, role },
-            )
-            .await?;
+        let change = AuthChange::GrantRole { user, role };
+        let header = self.change("Auth/UserGrantRole", &request, change).await?;
         Ok(Response::new(AuthUserGrantRoleResponse { header }))
     }
 
@@ -272,13 +262,8 @@ impl Auth for AuthService {
         request: Request<AuthUserRevokeRoleRequest>,
     ) -> Result<Response<AuthUserRevokeRoleResponse>, Status> {
         let AuthUserRevokeRoleRequest { name: user, role } = request.get_ref().clone();
-        let header = self
-            .change(
-                "Auth/UserRevokeRole",
-                &request,
-                AuthChange::RevokeRole { user, role },
-            )
-            .await?;
+        let change = AuthChange::RevokeRole { user, role };
+        let header = self.change("Auth/UserRevokeRole", &request, change).await?;
         Ok(Response::new(AuthUserRevokeRoleResponse { header }))
     }
 
@@ -287,9 +272,8 @@ impl Auth for AuthService {
         request: Request<AuthRoleAddRequest>,
     ) -> Result<Response<AuthRoleAddResponse>, Status> {
         let AuthRoleAddRequest { name } = request.get_ref().clone();
-        let header = self
-            .change("Auth/RoleAdd", &request, AuthChange::AddRole(name))
-            .await?;
+        let change = AuthChange::AddRole(name);
+        let header = self.change("Auth/RoleAdd", &request, change).await?;
         Ok(Response::new(AuthRoleAddResponse { header }))
     }
 
@@ -332,9 +316,8 @@ impl Auth for AuthService {
         request: Request<AuthRoleDeleteRequest>,
     ) -> Result<Response<AuthRoleDeleteResponse>, Status> {
         let AuthRoleDeleteRequest { role } = request.get_ref().clone();
-        let header = self
-            .change("Auth/RoleDelete", &request, AuthChange::DeleteRole(role))
-            .await?;
+        let change = AuthChange::DeleteRole(role);
+        let header = self.change("Auth/RoleDelete", &request, change).await?;
         Ok(Response::new(AuthRoleDeleteResponse { header }))
     }
 

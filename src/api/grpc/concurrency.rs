@@ -80,10 +80,7 @@ impl ConcurrencyService {
         let written = self.frontend.gateway.transact(txn, context).await;
         let written = written.map_err(errors::of_request)?;
         match written.reply.succeeded {
-            true => Ok(self
-                .frontend
-                .header(written.reply.revision, written.term)
-                .encode()),
+            true => Ok(self.frontend.header_of(&written)),
             false => Err(not_done(Status::failed_precondition(
                 "election: session expired",
             ))),
@@ -192,12 +189,7 @@ impl Election for ConcurrencyService {
         let context = self.frontend.admit("Election/Proclaim", &request).await?;
         let ProclaimRequest { leader, value } = request.into_inner();
         let leader = leader.ok_or_else(no_leader_key)?;
-        let put = Op::PutLeased {
-            key: leader.key.clone(),
-            value: Some(value),
-            lease: Some(leader.lease),
-            want_previous: false,
-        };
+        let put = Op::put_leased(leader.key.clone(), value, leader.lease);
         let header = self
             .on_own_key(put, leader.key, leader.rev, &context)
             .await?;

@@ -14,16 +14,16 @@ use crate::{
     api::{
         access::Need,
         auth::{Authenticator, CommonName, Credentials},
-        etcd::{BEHIND_ENTRIES, HeaderFields, LEADER_HEARD_MS, MIN_REVISION},
+        etcd::{HeaderFields, MIN_REVISION},
         offload::Offload,
         request::granted_timeout,
         write_identity,
     },
     config::Limits,
     env::{rare, task::select},
-    gateway::{Gateway, RequestContext},
+    gateway::{Gateway, RequestContext, WriteReply},
     machine::{AuthError, Caller},
-    node::Behind,
+    proto::etcdserverpb::ResponseHeader,
     types::{NodeId, Revision, Term, WriteIdentity},
 };
 
@@ -102,6 +102,11 @@ impl Frontend {
             revision,
             term,
         }
+    }
+
+    /// Returns the encoded header of the response to a write.
+    pub(super) fn header_of(&self, written: &WriteReply) -> Option<ResponseHeader> {
+        self.header(written.reply.revision, written.term).encode()
     }
 
     /// Returns the header of a response that does not access the store, with this node's own state.
@@ -230,17 +235,6 @@ pub(super) fn min_revision(metadata: &MetadataMap) -> Result<Option<Revision>, S
     let number = value.to_str().ok().and_then(|text| text.parse().ok());
     let reason = || errors::invalid(&format!("{MIN_REVISION} must be an integer"));
     number.map(Some).ok_or_else(reason)
-}
-
-/// Adds the maximum staleness to the metadata of a stale read's response.
-pub(super) fn add_staleness(metadata: &mut MetadataMap, behind: Option<Behind>) {
-    let Some(behind) = behind else {
-        return;
-    };
-    metadata.insert(BEHIND_ENTRIES, behind.entries.into());
-    if let Some(ms) = behind.leader_heard_ms {
-        metadata.insert(LEADER_HEARD_MS, ms.into());
-    }
 }
 
 /// Parses a `grpc-timeout` header: up to 8 digits and a unit. `None` if it is invalid.

@@ -6,10 +6,13 @@ use tonic::{Request, Response, Status, codegen::tokio_stream::wrappers::Receiver
 
 use super::{
     Frontend, ResponseMemory, errors,
-    frontend::{add_staleness, header, min_revision},
+    frontend::{header, min_revision},
 };
 use crate::{
-    api::etcd::{self, EncodedKeys, HeaderFields, InvalidRequest, RangeRead, SKIP_COUNT},
+    api::{
+        etcd::{self, EncodedKeys, HeaderFields, InvalidRequest, RangeRead, SKIP_COUNT},
+        request::add_staleness,
+    },
     env::{
         rare,
         task::{Sender, channel, yield_now},
@@ -119,7 +122,7 @@ impl KvService {
         let header = self.frontend.header(reply.revision, reply.term);
         let response = etcd::range_response(header, &read.post, reply.page);
         let mut response = Response::new(response.map_err(errors::of_invalid_request)?);
-        add_staleness(response.metadata_mut(), reply.behind);
+        add_staleness(response.metadata_mut().as_mut(), reply.behind);
         Ok((response, first_keys))
     }
 
@@ -253,11 +256,7 @@ impl Kv for KvService {
         let gateway = &self.frontend.gateway;
         let compacted = Box::pin(gateway.compact_history(revision, physical, &context)).await;
         let compacted = compacted.map_err(errors::of_request)?;
-        let header = self
-            .frontend
-            .header(compacted.reply.revision, compacted.term);
-        Ok(Response::new(CompactionResponse {
-            header: header.encode(),
-        }))
+        let header = self.frontend.header_of(&compacted);
+        Ok(Response::new(CompactionResponse { header }))
     }
 }

@@ -77,9 +77,8 @@ impl Lease for LeaseService {
         }
         let granted = self.frontend.gateway.lease_grant(id, ttl_s, &context).await;
         let (id, ttl_s, written) = granted.map_err(errors::of_request)?;
-        let header = self.frontend.header(written.reply.revision, written.term);
         Ok(Response::new(LeaseGrantResponse {
-            header: header.encode(),
+            header: self.frontend.header_of(&written),
             id,
             ttl: signed(ttl_s),
             error: String::new(),
@@ -94,10 +93,8 @@ impl Lease for LeaseService {
         let id = request.into_inner().id;
         let revoked = self.frontend.gateway.lease_revoke(id, &context).await;
         let written = revoked.map_err(errors::of_request)?;
-        let header = self.frontend.header(written.reply.revision, written.term);
-        Ok(Response::new(LeaseRevokeResponse {
-            header: header.encode(),
-        }))
+        let header = self.frontend.header_of(&written);
+        Ok(Response::new(LeaseRevokeResponse { header }))
     }
 
     type LeaseKeepAliveStream = ReceiverStream<Renewal>;

@@ -19,7 +19,7 @@ use super::{
     overloaded,
 };
 use crate::{
-    GatewayError,
+    GatewayError, GatewayResult,
     env::{rare, task::Notify},
 };
 
@@ -219,7 +219,7 @@ impl ClientAccount {
         kind: MemoryKind,
         own_bytes: usize,
         class: impl FnOnce() -> WorkClass,
-    ) -> Result<(), GatewayError> {
+    ) -> GatewayResult {
         let node = &self.admission.0;
         let bytes = match kind {
             MemoryKind::Requests => self.request_bytes(),

@@ -15,7 +15,7 @@ use super::{
     fair_queue::QueueKind, pool::FairPool,
 };
 use crate::{
-    Gateway, GatewayError, RequestContext,
+    Gateway, GatewayResult, RequestContext,
     env::{
         rare,
         task::{sleep, timeout},
@@ -141,7 +141,7 @@ impl AdmittedRequest {
     }
 
     /// Waits for the memory of a result. Errors: it is not available within this time.
-    async fn reserve(&self, bytes: usize, patience: Duration) -> Result<(), GatewayError> {
+    async fn reserve(&self, bytes: usize, patience: Duration) -> GatewayResult {
         rare::probe("a read waited for its memory");
         let account = self.account();
         let wait = async {
@@ -172,7 +172,7 @@ impl Gateway {
         &self,
         bytes: usize,
         context: &RequestContext,
-    ) -> Result<(), GatewayError> {
+    ) -> GatewayResult {
         let request = AdmittedRequest::current();
         match request.filter(|it| is_large(bytes) && it.reserves.load(Relaxed)) {
             Some(request) if !request.try_reserve(bytes) => {
@@ -185,13 +185,13 @@ impl Gateway {
 
     /// Executes a read, and reserves the memory of its result, which takes `bytes_of`. It may be executed twice, less often if it has
     /// a `query`. Errors: there is no memory for it by its deadline.
-    pub(crate) async fn read_admitted<T, F: Future<Output = Result<T, GatewayError>>>(
+    pub(crate) async fn read_admitted<T, F: Future<Output = GatewayResult<T>>>(
         &self,
         query: Option<&Query>,
         context: &RequestContext,
         read: impl Fn() -> F,
         bytes_of: fn(&T) -> usize,
-    ) -> Result<T, GatewayError> {
+    ) -> GatewayResult<T> {
         let request = AdmittedRequest::current();
         let mut needed = request.as_ref().and_then(|it| it.expected_bytes(query?));
         loop {
@@ -218,8 +218,8 @@ impl Gateway {
 /// Executes a read for the present request, if there is one. Errors: also if memory is short, and its client does not read its earlier
 /// responses.
 pub(crate) async fn read_for_client<T>(
-    read: Pin<&mut impl Future<Output = Result<T, GatewayError>>>,
-) -> Result<T, GatewayError> {
+    read: Pin<&mut impl Future<Output = GatewayResult<T>>>,
+) -> GatewayResult<T> {
     let Some(request) = AdmittedRequest::current() else {
         return read.await;
     };

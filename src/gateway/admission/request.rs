@@ -11,7 +11,7 @@ use super::{
     Charge, ClientAccount, UNCOUNTED_BYTES, UsedMemory, WorkClass, account::MemoryKind,
     spawn_for_client,
 };
-use crate::{GatewayError, env::task::task_local};
+use crate::{GatewayResult, env::task::task_local};
 
 /// The memory of a request beside its messages, in bytes.
 const REQUEST_BYTES: usize = 8 << 10;
@@ -47,7 +47,7 @@ impl ClientAccount {
     pub fn begin(
         self: &Arc<Self>,
         class: impl Fn() -> WorkClass,
-    ) -> Result<Arc<AdmittedRequest>, GatewayError> {
+    ) -> GatewayResult<Arc<AdmittedRequest>> {
         self.count_request();
         self.work.begin(&class);
         self.check_share(MemoryKind::Requests, 0, class)?;
@@ -96,7 +96,7 @@ impl AdmittedRequest {
     }
 
     /// Turns it into a stream, which lasts as long as its client wants. Errors: as for a request.
-    pub fn begin_stream(&self, class: WorkClass) -> Result<(), GatewayError> {
+    pub fn begin_stream(&self, class: WorkClass) -> GatewayResult {
         let kind = match class {
             WorkClass::Stranger => MemoryKind::StrangerStreams,
             WorkClass::Urgent | WorkClass::Usual => MemoryKind::Streams,
@@ -110,7 +110,7 @@ impl AdmittedRequest {
     }
 
     /// Charges a watch with keys of this size. Errors: as for a request.
-    pub fn begin_watch(&self, key_bytes: usize) -> Result<Charge, GatewayError> {
+    pub fn begin_watch(&self, key_bytes: usize) -> GatewayResult<Charge> {
         self.account.count_request();
         let own_bytes = self.stream.get().map_or(0, Charge::bytes);
         (self.account).check_share(MemoryKind::Streams, own_bytes, || WorkClass::Usual)?;
@@ -121,7 +121,7 @@ impl AdmittedRequest {
 
     /// Charges a message of this length that is about to arrive, of which `window_bytes` may come before it has memory in the
     /// budget. Errors: as for a request; or memory is short, and the message is large.
-    pub fn receive(&self, length: usize, window_bytes: usize) -> Result<(), GatewayError> {
+    pub fn receive(&self, length: usize, window_bytes: usize) -> GatewayResult {
         self.account.work.count(length);
         // A small one is also decoded, and copied into the log.
         let bytes = (3 * length).min(window_bytes);

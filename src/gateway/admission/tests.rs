@@ -293,21 +293,19 @@ fn known(admission: &ClientAdmission, class: WorkClass, bytes: usize) -> Arc<Cli
     account
 }
 
-#[test]
-fn other_tasks_and_calm_clients_run_between_the_slices_of_a_burst() {
-    block_on(async {
-        let (admission, _backstop) = guarded();
-        let [greedy, calm] = [(); 2].map(|()| known(&admission, WorkClass::Usual, 0));
-        let (done, mut burst) = (Arc::default(), Tasks::default());
-        (0..500).for_each(|_| spawn_work(&mut burst, &greedy, &done));
-        while admission.load().waiting < 400 {
-            yield_now().await;
-        }
-        calm.task(async {}).await;
-        assert!(*done.lock() < 100, "{done:?}");
-        burst.join().await;
-        assert_eq!((*done.lock(), admission.load().waiting), (500, 0));
-    });
+#[tokio::test]
+async fn other_tasks_and_calm_clients_run_between_the_slices_of_a_burst() {
+    let (admission, _backstop) = guarded();
+    let [greedy, calm] = [(); 2].map(|()| known(&admission, WorkClass::Usual, 0));
+    let (done, mut burst) = (Arc::default(), Tasks::default());
+    (0..500).for_each(|_| spawn_work(&mut burst, &greedy, &done));
+    while admission.load().waiting < 400 {
+        yield_now().await;
+    }
+    calm.task(async {}).await;
+    assert!(*done.lock() < 100, "{done:?}");
+    burst.join().await;
+    assert_eq!((*done.lock(), admission.load().waiting), (500, 0));
 }
 
 #[test]
@@ -365,22 +363,20 @@ fn each_class_passes_the_many_connections_of_another_and_starves_none() {
     }
 }
 
-#[test]
-fn the_turns_go_on_when_any_waiters_are_cancelled() {
-    block_on(async {
-        let (admission, _backstop) = guarded();
-        let (account, done) = (connect(&admission, 1), Arc::default());
-        let mut groups = Vec::from_iter((0..100).map(|_| Tasks::default()));
-        groups
-            .iter_mut()
-            .for_each(|it| spawn_work(it, &account, &done));
-        let first = groups.remove(50);
-        // The last waiter is the opener.
-        while groups.pop().is_some() {
-            yield_now().await;
-        }
-        first.join().await;
-        account.task(async {}).await;
-        assert_eq!(admission.load().waiting, 0);
-    });
+#[tokio::test]
+async fn the_turns_go_on_when_any_waiters_are_cancelled() {
+    let (admission, _backstop) = guarded();
+    let (account, done) = (connect(&admission, 1), Arc::default());
+    let mut groups = Vec::from_iter((0..100).map(|_| Tasks::default()));
+    groups
+        .iter_mut()
+        .for_each(|it| spawn_work(it, &account, &done));
+    let first = groups.remove(50);
+    // The last waiter is the opener.
+    while groups.pop().is_some() {
+        yield_now().await;
+    }
+    first.join().await;
+    account.task(async {}).await;
+    assert_eq!(admission.load().waiting, 0);
 }

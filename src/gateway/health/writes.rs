@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use parking_lot::Mutex;
 
-use crate::{Gateway, GatewayError, node::RaftStatus, rpc::LeaderResult, types::ShardId};
+use crate::{Gateway, GatewayResult, node::RaftStatus, rpc::LeaderResult, types::ShardId};
 
 /// The time for which a failure counts, in microseconds. A node that gets no more writes cannot learn that they work again.
 const MEMORY_US: u64 = 15_000_000;
@@ -79,7 +79,7 @@ impl Gateway {
 
 impl WatchedWrite<'_> {
     /// Records the result. A refusal of the state machine is a success, since the command was committed.
-    pub fn end(mut self, result: &Result<LeaderResult, GatewayError>) {
+    pub fn end(mut self, result: &GatewayResult<LeaderResult>) {
         let Gateway {
             clock, failures, ..
         } = self.gateway;

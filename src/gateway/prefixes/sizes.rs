@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::prefix_of;
 use crate::{
-    Consistency, Gateway, GatewayError, RangePages, RequestContext,
+    Consistency, Gateway, GatewayResult, RangePages, RequestContext,
     machine::{Caller, KeyRange, Query, RangeEnd},
     types::key_after,
 };
@@ -44,7 +44,7 @@ impl Gateway {
         &self,
         start: Bytes,
         context: RequestContext,
-    ) -> Result<PrefixSizes, GatewayError> {
+    ) -> GatewayResult<PrefixSizes> {
         let context = context.for_caller(Caller::Cluster);
         let reserve = self.remaining(&context) / 2;
         let query = Query {

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use super::*;
-use crate::env::{Disk, File, MemDisk, task::block_on};
+use crate::env::{Disk, File, MemDisk};
 
 /// The size of a page in bytes.
 const PAGE_BYTES: usize = 1_024;
@@ -58,92 +58,82 @@ fn example() -> Vec<u8> {
     ])
 }
 
-#[test]
-fn buckets_are_read_in_every_form() {
-    block_on(async {
-        let bytes = example();
-        for (name, contents) in [
-            ("empty", Some(vec![])),
-            ("inline", Some(numbered(2, 9))),
-            ("large", Some(numbered(3, 2 * PAGE_BYTES))),
-            ("tree", Some(numbered(60, 20))),
-            ("unknown", None),
-        ] {
-            assert_eq!(read(&bytes, name).await.unwrap(), contents, "{name}");
-        }
-    });
+#[tokio::test]
+async fn buckets_are_read_in_every_form() {
+    let bytes = example();
+    for (name, contents) in [
+        ("empty", Some(vec![])),
+        ("inline", Some(numbered(2, 9))),
+        ("large", Some(numbered(3, 2 * PAGE_BYTES))),
+        ("tree", Some(numbered(60, 20))),
+        ("unknown", None),
+    ] {
+        assert_eq!(read(&bytes, name).await.unwrap(), contents, "{name}");
+    }
 }
 
-#[test]
-fn trees_of_every_size_are_read_back_and_no_branch_has_an_only_child() {
-    block_on(async {
-        for count in 0..400 {
-            let bytes = database(&[("tree", numbered(count, 60))]);
-            let found = read(&bytes, "tree").await.unwrap();
-            assert_eq!(found, Some(numbered(count, 60)));
-            let mut branches = bytes.chunks(PAGE_BYTES).filter(|page| page[8] == 1);
-            assert!(branches.all(|page| page[10] >= 2), "{count}");
-        }
-    });
+#[tokio::test]
+async fn trees_of_every_size_are_read_back_and_no_branch_has_an_only_child() {
+    for count in 0..400 {
+        let bytes = database(&[("tree", numbered(count, 60))]);
+        let found = read(&bytes, "tree").await.unwrap();
+        assert_eq!(found, Some(numbered(count, 60)));
+        let mut branches = bytes.chunks(PAGE_BYTES).filter(|page| page[8] == 1);
+        assert!(branches.all(|page| page[10] >= 2), "{count}");
+    }
 }
 
-#[test]
-fn either_meta_page_suffices() {
-    block_on(async {
-        for meta in [0, PAGE_BYTES] {
-            let mut bytes = example();
-            bytes[meta + 40] ^= 1;
-            assert_eq!(read(&bytes, "tree").await.unwrap(), Some(numbered(60, 20)));
-        }
+#[tokio::test]
+async fn either_meta_page_suffices() {
+    for meta in [0, PAGE_BYTES] {
         let mut bytes = example();
-        (bytes[40], bytes[PAGE_BYTES + 40]) = (0xff, 0xff);
-        assert!(matches!(
-            read(&bytes, "tree").await,
-            Err(BboltError::NoMeta)
-        ));
-        assert!(matches!(
-            read(b"text", "tree").await,
-            Err(BboltError::NoMeta)
-        ));
-    });
+        bytes[meta + 40] ^= 1;
+        assert_eq!(read(&bytes, "tree").await.unwrap(), Some(numbered(60, 20)));
+    }
+    let mut bytes = example();
+    (bytes[40], bytes[PAGE_BYTES + 40]) = (0xff, 0xff);
+    assert!(matches!(
+        read(&bytes, "tree").await,
+        Err(BboltError::NoMeta)
+    ));
+    assert!(matches!(
+        read(b"text", "tree").await,
+        Err(BboltError::NoMeta)
+    ));
 }
 
-#[test]
-fn damage_is_an_error_or_other_contents_but_never_a_panic() {
-    block_on(async {
-        let good = database(&[("inline", numbered(2, 9)), ("tree", numbered(30, 9))]);
-        for at in 0..good.len() {
-            for flip in [1, 0x80, 0xff] {
-                let mut bad = good.clone();
-                bad[at] ^= flip;
-                for name in ["inline", "tree"] {
-                    if let Ok(Some(contents)) = read(&bad, name).await {
-                        assert!(contents.len() <= 5 * good.len() / PAGE_BYTES);
-                    }
+#[tokio::test]
+async fn damage_is_an_error_or_other_contents_but_never_a_panic() {
+    let good = database(&[("inline", numbered(2, 9)), ("tree", numbered(30, 9))]);
+    for at in 0..good.len() {
+        for flip in [1, 0x80, 0xff] {
+            let mut bad = good.clone();
+            bad[at] ^= flip;
+            for name in ["inline", "tree"] {
+                if let Ok(Some(contents)) = read(&bad, name).await {
+                    assert!(contents.len() <= 5 * good.len() / PAGE_BYTES);
                 }
             }
         }
-        for length in (0..good.len()).step_by(37) {
-            assert!(read(&good[..length], "tree").await.is_err(), "{length}");
-        }
-    });
+    }
+    for length in (0..good.len()).step_by(37) {
+        assert!(read(&good[..length], "tree").await.is_err(), "{length}");
+    }
 }
 
-#[test]
-fn a_circle_of_pages_ends_in_an_error() {
-    block_on(async {
-        let mut bytes = database(&[("tree", numbered(60, 20))]);
-        let pages = bytes.len() / PAGE_BYTES;
-        // The first element of every branch leads to the last branch, which is the root of the bucket.
-        let branches: Vec<usize> = (2..pages)
-            .filter(|id| bytes[id * PAGE_BYTES + 8] == 1)
-            .collect();
-        let root = *branches.last().unwrap() as u64;
-        for branch in branches {
-            let child = branch * PAGE_BYTES + 16 + 8;
-            bytes[child..child + 8].copy_from_slice(&root.to_le_bytes());
-        }
-        let error = read(&bytes, "tree").await.unwrap_err().to_string();
-        assert!(error.contains("in a circle"), "{error}");
-    });
+#[tokio::test]
+async fn a_circle_of_pages_ends_in_an_error() {
+    let mut bytes = database(&[("tree", numbered(60, 20))]);
+    let pages = bytes.len() / PAGE_BYTES;
+    // The first element of every branch leads to the last branch, which is the root of the bucket.
+    let branches: Vec<usize> = (2..pages)
+        .filter(|id| bytes[id * PAGE_BYTES + 8] == 1)
+        .collect();
+    let root = *branches.last().unwrap() as u64;
+    for branch in branches {
+        let child = branch * PAGE_BYTES + 16 + 8;
+        bytes[child..child + 8].copy_from_slice(&root.to_le_bytes());
+    }
+    let error = read(&bytes, "tree").await.unwrap_err().to_string();
+    assert!(error.contains("in a circle"), "{error}");
 }

@@ -331,23 +331,21 @@ mod tests {
         }
     }
 
-    #[test]
-    fn the_third_repair_of_a_shard_within_a_day_is_refused() {
-        block_on(async {
-            let disk = MemDisk::new();
-            let is_repaired = async |shard, wall_ms| {
-                let (marks, repair) = (marks(&disk, shard), repair(RepairCause::Damage));
-                // One that is pending counts once.
-                marks.request(&repair, wall_ms).await.unwrap();
-                marks.request(&repair, wall_ms + 1).await.unwrap();
-                marks.begin(wall_ms).await.is_ok() && marks.replaced().await.is_ok()
-            };
-            assert!(is_repaired(1, 0).await && is_repaired(1, 10).await);
-            assert!(is_repaired(11, 20).await, "another shard");
-            write(&disk, "shard-1/manifest", "kept").await;
-            assert!(!is_repaired(1, 30).await);
-            assert_eq!(disk.contents("shard-1/manifest"), b"kept");
-            assert!(is_repaired(1, DAY_MS).await);
-        });
+    #[tokio::test]
+    async fn the_third_repair_of_a_shard_within_a_day_is_refused() {
+        let disk = MemDisk::new();
+        let is_repaired = async |shard, wall_ms| {
+            let (marks, repair) = (marks(&disk, shard), repair(RepairCause::Damage));
+            // One that is pending counts once.
+            marks.request(&repair, wall_ms).await.unwrap();
+            marks.request(&repair, wall_ms + 1).await.unwrap();
+            marks.begin(wall_ms).await.is_ok() && marks.replaced().await.is_ok()
+        };
+        assert!(is_repaired(1, 0).await && is_repaired(1, 10).await);
+        assert!(is_repaired(11, 20).await, "another shard");
+        write(&disk, "shard-1/manifest", "kept").await;
+        assert!(!is_repaired(1, 30).await);
+        assert_eq!(disk.contents("shard-1/manifest"), b"kept");
+        assert!(is_repaired(1, DAY_MS).await);
     }
 }

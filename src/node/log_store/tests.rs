@@ -265,89 +265,81 @@ proptest! {
     }
 }
 
-#[test]
-fn a_replaced_suffix_does_not_come_back() {
-    block_on(async {
-        let disk = MemDisk::new();
-        let (mut store, found) = open(&disk).await;
-        assert!(found.is_empty());
-        let hard_state = HardState {
-            term: 2,
-            vote: Some(NodeId(3)),
-        };
-        let first = Persist {
-            hard_state: Some(hard_state),
-            ..entries(1, 1..=5)
-        };
-        store.append(SHARD, &first);
-        store.commit().await.unwrap();
-        store.append(SHARD, &entries(2, 3..=3));
-        store.commit().await.unwrap();
-        let (mut store, found) = open(&disk.restart()).await;
-        assert_eq!(found[&SHARD].hard_state, hard_state);
-        let expected = [entry(1, 1), entry(1, 2), entry(2, 3)];
-        assert_eq!(found[&SHARD].entries, expected);
-        store.append(SHARD, &entries(2, 4..=4));
-        store.commit().await.unwrap();
-    });
+#[tokio::test]
+async fn a_replaced_suffix_does_not_come_back() {
+    let disk = MemDisk::new();
+    let (mut store, found) = open(&disk).await;
+    assert!(found.is_empty());
+    let hard_state = HardState {
+        term: 2,
+        vote: Some(NodeId(3)),
+    };
+    let first = Persist {
+        hard_state: Some(hard_state),
+        ..entries(1, 1..=5)
+    };
+    store.append(SHARD, &first);
+    store.commit().await.unwrap();
+    store.append(SHARD, &entries(2, 3..=3));
+    store.commit().await.unwrap();
+    let (mut store, found) = open(&disk.restart()).await;
+    assert_eq!(found[&SHARD].hard_state, hard_state);
+    let expected = [entry(1, 1), entry(1, 2), entry(2, 3)];
+    assert_eq!(found[&SHARD].entries, expected);
+    store.append(SHARD, &entries(2, 4..=4));
+    store.commit().await.unwrap();
 }
 
-#[test]
-fn a_compacted_log_stays_small() {
-    block_on(async {
-        let disk = MemDisk::new();
-        let (mut store, _) = open(&disk).await;
-        let other = ShardId(2);
-        store.append(other, &entries(1, 1..=1));
-        for index in 1..=1_000 {
-            store.append(SHARD, &entries(1, index..=index));
-            store.commit().await.unwrap();
-            store
-                .compact(SHARD, base(1, index.saturating_sub(20)))
-                .await
-                .unwrap();
-        }
-        let held_back = store.bytes();
-        assert!(
-            held_back > 40_000,
-            "the other shard needs the oldest segment"
-        );
-        store.compact(other, base(1, 1)).await.unwrap();
-        // Each removal of segments adds a block of padding, and so may the next opening.
-        assert!(store.bytes() < 16_200, "{} bytes", store.bytes());
-        assert!(segments(&disk).await < 26);
-        let (store, found) = open(&disk.restart()).await;
-        assert_eq!(last(&found[&SHARD]), at(1, 1_000));
-        assert_eq!(found[&SHARD].base, base(1, 980));
-        assert_eq!(found[&other].base, base(1, 1));
-        assert!(store.bytes() < 20_400);
-    });
+#[tokio::test]
+async fn a_compacted_log_stays_small() {
+    let disk = MemDisk::new();
+    let (mut store, _) = open(&disk).await;
+    let other = ShardId(2);
+    store.append(other, &entries(1, 1..=1));
+    for index in 1..=1_000 {
+        store.append(SHARD, &entries(1, index..=index));
+        store.commit().await.unwrap();
+        store
+            .compact(SHARD, base(1, index.saturating_sub(20)))
+            .await
+            .unwrap();
+    }
+    let held_back = store.bytes();
+    assert!(
+        held_back > 40_000,
+        "the other shard needs the oldest segment"
+    );
+    store.compact(other, base(1, 1)).await.unwrap();
+    // Each removal of segments adds a block of padding, and so may the next opening.
+    assert!(store.bytes() < 16_200, "{} bytes", store.bytes());
+    assert!(segments(&disk).await < 26);
+    let (store, found) = open(&disk.restart()).await;
+    assert_eq!(last(&found[&SHARD]), at(1, 1_000));
+    assert_eq!(found[&SHARD].base, base(1, 980));
+    assert_eq!(found[&other].base, base(1, 1));
+    assert!(store.bytes() < 20_400);
 }
 
-#[test]
-fn openings_do_not_pile_up() {
-    block_on(async {
-        let mut disk = MemDisk::new();
-        for _ in 0..10 {
-            open(&disk).await;
-            disk = disk.restart();
-        }
-        assert_eq!(segments(&disk).await, 1);
-    });
+#[tokio::test]
+async fn openings_do_not_pile_up() {
+    let mut disk = MemDisk::new();
+    for _ in 0..10 {
+        open(&disk).await;
+        disk = disk.restart();
+    }
+    assert_eq!(segments(&disk).await, 1);
 }
 
-#[test]
-fn a_needed_segment_that_is_missing_is_noticed() {
-    block_on(async {
-        let disk = MemDisk::new();
-        let (mut store, _) = open(&disk).await;
-        for index in 1..=20 {
-            store.append(SHARD, &entries(1, index..=index));
-            store.commit().await.unwrap();
-        }
-        let first = disk.list("raft").await.unwrap().remove(0);
-        disk.remove(&format!("raft/{first}")).await.unwrap();
-        let error = try_open(&disk).await.err().unwrap();
-        assert!(error.to_string().contains("missing"), "{error}");
-    });
+#[tokio::test]
+async fn a_needed_segment_that_is_missing_is_noticed() {
+    let disk = MemDisk::new();
+    let (mut store, _) = open(&disk).await;
+    for index in 1..=20 {
+        store.append(SHARD, &entries(1, index..=index));
+        store.commit().await.unwrap();
+    }
+    let first = disk.list("raft").await.unwrap().remove(0);
+    disk.remove(&format!("raft/{first}")).await.unwrap();
+    let error = try_open(&disk).await.err().unwrap();
+    assert!(error.to_string().contains("missing"), "{error}");
 }

@@ -46,7 +46,7 @@ impl Duties {
     /// Returns true while the state is a restored one whose revision no leader has chosen.
     pub fn is_sealed(&mut self) -> bool {
         match self {
-            Duties::System(system) => system.is_sealed(),
+            Duties::System(system) => system.upkeep.is_sealed(),
             Duties::Data(_) => false,
         }
     }
@@ -83,7 +83,7 @@ impl Duties {
         caller: &Caller,
     ) -> RequestStep {
         match self {
-            Duties::System(system) => system.admin(group, proposer, command, caller),
+            Duties::System(system) => system.admin.execute(group, proposer, command, caller),
             Duties::Data(_) => RequestStep::Busy("shard 0 has the members"),
         }
     }
@@ -98,7 +98,7 @@ impl Duties {
                 system.coordinator.take(group, *txn, waiter);
             }
             (RequestStep::Unconfirmed(request), Duties::System(system)) => {
-                system.take_lease_request(group, request, waiter);
+                system.lease_requests.take(group, request, waiter);
             }
             _ => group.refuse(waiter, "the leader changed"),
         }

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     RespServer,
-    gateway::{Consistency, GatewayError, RequestContext},
+    gateway::{Consistency, GatewayError, GatewayResult, RequestContext},
     machine::{Compare, Refusal, Request, Txn, slot_of},
     memory::Reservation,
     node::Contender,
@@ -142,7 +142,7 @@ impl<'a> BatchWorker<'a> {
         &self,
         units: &[Arc<WorkUnit>],
         context: &RequestContext,
-    ) -> Result<BatchEvaluation, GatewayError> {
+    ) -> GatewayResult<BatchEvaluation> {
         let alone = self.alone.as_ref();
         let place = alone.map_or(EvaluationPlace::Batch, EvaluationPlace::Alone);
         let evaluate = |consistency| evaluate(self.server, units, consistency, context, place);
@@ -162,11 +162,7 @@ impl<'a> BatchWorker<'a> {
     }
 
     /// Commits effects once. Returns false if their conditions have failed.
-    async fn commit(
-        &mut self,
-        effects: Txn,
-        context: &RequestContext,
-    ) -> Result<bool, GatewayError> {
+    async fn commit(&mut self, effects: Txn, context: &RequestContext) -> GatewayResult<bool> {
         let gateway = &self.server.gateway;
         let request = match gateway.is_sequence(&effects) {
             true => Request::Sequence(effects),

@@ -11,7 +11,7 @@ use crate::{
     RespServer,
     database::may_be_stored,
     frame::{RespFrame, coded},
-    gateway::{Consistency, GatewayError, RequestContext},
+    gateway::{Consistency, GatewayError, GatewayResult, RequestContext},
     machine::{
         ClusterSettings, Compare, KeysAtRevision, Refusal, SEQUENCE_WRITES_MAX, Target, Txn,
     },
@@ -67,7 +67,7 @@ impl BatchEvaluation {
         &self,
         server: &RespServer,
         context: &RequestContext,
-    ) -> Result<bool, GatewayError> {
+    ) -> GatewayResult<bool> {
         let conditions = &self.effects.compares;
         let found = read_compared(server, conditions, Consistency::Linearizable, context).await?;
         let log_offset_ms = offset_ms(server.gateway.log_time_ms(), server.gateway.wall_ms());
@@ -90,7 +90,7 @@ pub(super) async fn read_compared(
     conditions: &[Compare],
     consistency: Consistency,
     context: &RequestContext,
-) -> Result<KeysAtRevision, GatewayError> {
+) -> GatewayResult<KeysAtRevision> {
     let keys = Vec::from_iter(conditions.iter().map(|it| (it.key.clone(), false)));
     server.gateway.read_keys(&keys, consistency, context).await
 }
@@ -151,7 +151,7 @@ pub(super) async fn evaluate(
     consistency: Consistency,
     context: &RequestContext,
     place: EvaluationPlace<'_>,
-) -> Result<BatchEvaluation, GatewayError> {
+) -> GatewayResult<BatchEvaluation> {
     use EvaluationPlace::{Alone, Batch, Connection};
     let is_alone = matches!(place, Alone(_));
     let mut evaluator = UnitEvaluator::new(server, units, consistency, context, is_alone);
@@ -222,7 +222,7 @@ impl<'a> UnitEvaluator<'a> {
     }
 
     /// Loads the keys, and runs the units once.
-    async fn run(&mut self, memory: Reservation) -> Result<RunEnd, GatewayError> {
+    async fn run(&mut self, memory: Reservation) -> GatewayResult<RunEnd> {
         let loaded = match self.load(memory).await? {
             Ok(loaded) => loaded,
             Err(bytes) if self.units.len() == 1 => {
@@ -247,10 +247,7 @@ impl<'a> UnitEvaluator<'a> {
     }
 
     /// Loads the keys. The inner error is the number of bytes that the memory did not cover.
-    async fn load(
-        &mut self,
-        mut memory: Reservation,
-    ) -> Result<Result<LoadedKeys, usize>, GatewayError> {
+    async fn load(&mut self, mut memory: Reservation) -> GatewayResult<Result<LoadedKeys, usize>> {
         let server = self.server;
         let context = self.context;
         let key_bytes = self.key_bytes;
@@ -320,11 +317,7 @@ impl<'a> UnitEvaluator<'a> {
     }
 
     /// Provides what a unit has lacked. Errors: no unit gets so much, or it is not available in time.
-    async fn supply(
-        &mut self,
-        shortage: Shortage,
-        memory: &mut Reservation,
-    ) -> Result<(), GatewayError> {
+    async fn supply(&mut self, shortage: Shortage, memory: &mut Reservation) -> GatewayResult {
         let bytes_max = self.server.unit_bytes_max();
         match shortage {
             Shortage::Work => unreachable!("a unit that runs alone has no limit of work"),

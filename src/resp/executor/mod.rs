@@ -22,7 +22,7 @@ use crate::{
     RespServer,
     env::task::{Tasks, oneshot, spawn, timeout},
     frame::RespFrame,
-    gateway::{Consistency, GatewayError, RequestContext},
+    gateway::{Consistency, GatewayError, GatewayResult, RequestContext},
     machine::Refusal,
     memory::Reservation,
     meter::too_slow,
@@ -161,7 +161,7 @@ impl RespServer {
         &self,
         replies: oneshot::Receiver<UnitReplies>,
         context: &RequestContext,
-    ) -> Result<UnitReplies, GatewayError> {
+    ) -> GatewayResult<UnitReplies> {
         let reason = match timeout(self.gateway.remaining(context) + GRACE, replies).await {
             Ok(Ok(replies)) => return Ok(replies),
             Ok(Err(_)) => "this node is stopping",

@@ -8,7 +8,7 @@ use crate::{
     database::DATABASES,
     env::task::{spawn, timeout},
     frame::RespFrame,
-    gateway::GatewayError,
+    gateway::GatewayResult,
     machine::Caller,
 };
 
@@ -87,7 +87,7 @@ impl RespServer {
         let _ = timeout(PATIENCE, task).await;
     }
 
-    async fn count_keys(&self) -> Result<AllCounts, GatewayError> {
+    async fn count_keys(&self) -> GatewayResult<AllCounts> {
         let gateway = &self.gateway;
         let context = gateway.context(CENSUS_TIMEOUT).for_caller(Caller::Cluster);
         let databases = (0..DATABASES).map(|number| self.settings.database.with_number(number));

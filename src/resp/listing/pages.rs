@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::Bytes;
 
 use crate::{
-    gateway::{Consistency, Gateway, GatewayError, RequestContext},
+    gateway::{Consistency, Gateway, GatewayResult, RequestContext},
     machine::{KeyRange, KeyValue, Query, RangeEnd},
     types::{Revision, key_after},
 };
@@ -52,7 +52,7 @@ impl KeyPages {
         gateway: &Gateway,
         keys_max: u64,
         context: &RequestContext,
-    ) -> Result<Vec<KeyValue>, GatewayError> {
+    ) -> GatewayResult<Vec<KeyValue>> {
         let mut kvs = Vec::new();
         while let limit @ 1.. = keys_max - kvs.len() as u64
             && let Some(range) = self.ranges.front_mut()
@@ -89,7 +89,7 @@ pub(super) async fn count(
     ranges: Vec<KeyRange>,
     revision: Revision,
     context: &RequestContext,
-) -> Result<u64, GatewayError> {
+) -> GatewayResult<u64> {
     let mut count = 0;
     for range in ranges {
         let query = Query {
@@ -110,7 +110,7 @@ pub(super) async fn existing(
     page: Vec<KeyValue>,
     is_old: bool,
     context: &RequestContext,
-) -> Result<Vec<Bytes>, GatewayError> {
+) -> GatewayResult<Vec<Bytes>> {
     gateway.await_time_of(page.iter(), context).await?;
     let now_ms = gateway.log_time_ms();
     let doubtful = page.iter().filter(|kv| is_old || kv.is_overdue(now_ms));

@@ -23,7 +23,7 @@ use super::{
 use crate::{
     commands::{integer, keyword},
     frame::{RespFrame, error, syntax_error},
-    gateway::{Consistency, GatewayError},
+    gateway::{Consistency, GatewayError, GatewayResult},
     glob,
     machine::{KeyRange, KeyValue, Refusal},
     types::Revision,
@@ -167,7 +167,7 @@ impl Listing<'_> {
         ranges: &[KeyRange],
         cursor: ScanCursor,
         keys_max: u64,
-    ) -> Result<(KeyPages, Vec<KeyValue>), GatewayError> {
+    ) -> GatewayResult<(KeyPages, Vec<KeyValue>)> {
         let gateway = &self.server.gateway;
         let positions = &self.server.positions;
         let mut pages = KeyPages::new(ranges.to_vec(), cursor.revision);
@@ -191,7 +191,7 @@ impl Listing<'_> {
         ranges: &[KeyRange],
         cursor: ScanCursor,
         revision: Revision,
-    ) -> Result<ScanCursor, GatewayError> {
+    ) -> GatewayResult<ScanCursor> {
         let (_, key) = self.server.positions.lock().nearest(cursor);
         let before = KeyPages::new(ranges.to_vec(), revision).skip_to(&key);
         let cursor = ScanCursor {

@@ -2,7 +2,11 @@
 
 use std::{cell::Cell, rc::Rc};
 
-use crate::{frame::error, gateway::GatewayError, meter::WorkMeter};
+use crate::{
+    frame::error,
+    gateway::{GatewayError, GatewayResult},
+    meter::WorkMeter,
+};
 
 /// The most instructions of a script.
 const INSTRUCTIONS_MAX: u64 = 50_000_000;
@@ -35,10 +39,7 @@ pub(super) struct InstructionMeter {
 
 /// Returns the memory for the next run of a script that has lacked some. Errors: it has had the most that a unit of `unit_bytes_max`
 /// can give it beside its keys and buffers.
-pub(crate) fn more_script_bytes(
-    bytes: usize,
-    unit_bytes_max: usize,
-) -> Result<usize, GatewayError> {
+pub(crate) fn more_script_bytes(bytes: usize, unit_bytes_max: usize) -> GatewayResult<usize> {
     let most = SCRIPT_BYTES_MAX.min(unit_bytes_max / 3);
     if bytes >= most {
         return Err(GatewayError::Invalid(

@@ -63,7 +63,7 @@ use crate::{
     },
     env::task::{select, sleep, timeout, watch},
     gateway::{
-        GatewayError,
+        GatewayError, GatewayResult,
         admission::{AdmittedRequest, ClientAccount, UsedMemory},
     },
     listen::PortListener,
@@ -179,10 +179,7 @@ impl OpenConnection {
 
 impl RequestState {
     /// Begins a request to this path. Errors: it is not admitted.
-    fn begin(
-        connection: &Arc<OpenConnection>,
-        path: &str,
-    ) -> Result<Arc<RequestState>, GatewayError> {
+    fn begin(connection: &Arc<OpenConnection>, path: &str) -> GatewayResult<Arc<RequestState>> {
         let admitted = connection.account.begin(|| class_of(path))?;
         connection.activity.begin();
         Ok(Arc::new(RequestState {

@@ -11,7 +11,7 @@ use crate::{
         platform,
         task::{OwnedSemaphorePermit, Semaphore},
     },
-    gateway::{Gateway, GatewayError, admission::MemoryBudget},
+    gateway::{Gateway, GatewayError, GatewayResult, admission::MemoryBudget},
 };
 
 /// The memory of a process beside the parts that are counted, with the pages that a list is reading, in bytes.
@@ -63,7 +63,7 @@ impl OversizedResponses {
     }
 
     /// Returns true if a response that takes so much memory needs the turn. Errors: the node cannot hold it beside its other parts.
-    pub fn needs_turn(&self, bytes: usize) -> Result<bool, GatewayError> {
+    pub fn needs_turn(&self, bytes: usize) -> GatewayResult<bool> {
         if bytes <= self.usual_bytes {
             return Ok(false);
         }
@@ -84,7 +84,7 @@ impl OversizedResponses {
     }
 
     /// Errors: a list of this size is oversized, and the measured memory of the process leaves no room for its next page.
-    pub fn check_process(&self, bytes: usize) -> Result<(), GatewayError> {
+    pub fn check_process(&self, bytes: usize) -> GatewayResult {
         let node = self.node.as_ref().filter(|_| bytes > self.usual_bytes);
         let full_bytes = node.map(|node| node.budget_bytes.saturating_sub(STEP_BYTES));
         if full_bytes.is_some() && platform::resident_bytes() > full_bytes {

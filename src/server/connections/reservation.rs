@@ -16,7 +16,7 @@ use crate::{
     api::grpc::ResponseMemory,
     env::task::{OwnedSemaphorePermit, Semaphore, Tasks, oneshot, timeout},
     gateway::{
-        GatewayError,
+        GatewayError, GatewayResult,
         admission::{AdmittedRequest, UsedMemory},
     },
 };
@@ -99,7 +99,7 @@ impl RequestMemory {
     }
 
     /// Charges a message of this length as far as it can arrive before it has other memory. Errors: the connection has its share.
-    pub fn announce(&self, bytes: usize) -> Result<(), GatewayError> {
+    pub fn announce(&self, bytes: usize) -> GatewayResult {
         let window_bytes = Http2Settings::CLIENTS.stream_window_bytes();
         self.0.admitted.receive(bytes, window_bytes)
     }
@@ -143,7 +143,7 @@ impl RequestMemory {
     }
 
     /// Waits until the next response of a watch has `bytes`. Errors: they are not available in time.
-    pub async fn reserve_events(&self, bytes: usize) -> Result<(), GatewayError> {
+    pub async fn reserve_events(&self, bytes: usize) -> GatewayResult {
         let reserved = timeout(WATCH_WAIT, self.await_reservation(bytes)).await;
         reserved.map_err(|_| self.give_up(no_memory_for_events()))
     }
@@ -221,7 +221,7 @@ impl RequestMemory {
     }
 
     /// Waits until a response may take `bytes`. Errors: it never may, and keeps what it has.
-    async fn await_turn(&self, bytes: usize) -> Result<(), GatewayError> {
+    async fn await_turn(&self, bytes: usize) -> GatewayResult {
         let oversized = &self.0.connection.oversized;
         let reserved = &self.0.reserved;
         if oversized.needs_turn(bytes)? && reserved.turn.lock().is_none() {
@@ -268,7 +268,7 @@ impl HeldResponse {
 
 #[tonic::async_trait]
 impl ResponseMemory for ServiceMemory {
-    async fn grow_list(&self, bytes: usize) -> Result<(), GatewayError> {
+    async fn grow_list(&self, bytes: usize) -> GatewayResult {
         let Some(memory) = self.0.upgrade().map(RequestMemory) else {
             return Ok(());
         };
@@ -279,7 +279,7 @@ impl ResponseMemory for ServiceMemory {
         Ok(())
     }
 
-    async fn grow_events(&self, bytes: usize) -> Result<(), GatewayError> {
+    async fn grow_events(&self, bytes: usize) -> GatewayResult {
         let Some(memory) = self.0.upgrade().map(RequestMemory) else {
             return Ok(());
         };

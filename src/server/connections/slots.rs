@@ -147,7 +147,7 @@ mod tests {
     use std::{pin::pin, time::Duration};
 
     use super::*;
-    use crate::env::task::{block_on, timeout};
+    use crate::env::task::timeout;
 
     /// Takes a slot, which must be that of `evicted`, and not before that is dropped.
     async fn replace(slots: &ConnectionSlots, evicted: ConnectionSlot) -> ConnectionSlot {
@@ -159,27 +159,25 @@ mod tests {
         taken.await.unwrap()
     }
 
-    #[test]
-    fn the_connection_that_is_idle_for_longest_makes_room() {
-        block_on(async {
-            let clock = Clock::system();
-            let slots = ConnectionSlots::new(2, clock.clone());
-            let busy = slots.take().await.unwrap();
-            busy.activity.begin();
-            let idle = slots.take().await.unwrap();
-            let third = replace(&slots, idle).await;
-            assert_eq!(slots.open(), 2);
-            third.activity.begin();
-            let refused = slots.take().await;
-            assert!(refused.is_none(), "both have requests in progress");
-            third.activity.end();
-            clock.sleep(Duration::from_millis(1)).await;
-            busy.activity.end();
-            let fourth = replace(&slots, third).await;
-            let closes = timeout(Duration::from_millis(1), busy.activity.closed());
-            assert!(closes.await.is_err(), "it was used more recently");
-            drop((busy, fourth));
-            assert_eq!(slots.open(), 0);
-        });
+    #[tokio::test]
+    async fn the_connection_that_is_idle_for_longest_makes_room() {
+        let clock = Clock::system();
+        let slots = ConnectionSlots::new(2, clock.clone());
+        let busy = slots.take().await.unwrap();
+        busy.activity.begin();
+        let idle = slots.take().await.unwrap();
+        let third = replace(&slots, idle).await;
+        assert_eq!(slots.open(), 2);
+        third.activity.begin();
+        let refused = slots.take().await;
+        assert!(refused.is_none(), "both have requests in progress");
+        third.activity.end();
+        clock.sleep(Duration::from_millis(1)).await;
+        busy.activity.end();
+        let fourth = replace(&slots, third).await;
+        let closes = timeout(Duration::from_millis(1), busy.activity.closed());
+        assert!(closes.await.is_err(), "it was used more recently");
+        drop((busy, fourth));
+        assert_eq!(slots.open(), 0);
     }
 }

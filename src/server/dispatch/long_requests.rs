@@ -16,7 +16,7 @@ use crate::{
         request::LEADERLESS_TIMEOUTS,
     },
     env::task::{select, sleep, watch},
-    gateway::{Gateway, GatewayError},
+    gateway::{Gateway, GatewayError, GatewayResult},
 };
 
 /// The time in which a request that reaches its own timeout can tell that it had no effect.
@@ -89,7 +89,7 @@ impl Cutoff {
     pub(super) async fn limit(
         self,
         response: Pin<&mut impl Future<Output = Response<Body>>>,
-    ) -> Result<Response<Body>, GatewayError> {
+    ) -> GatewayResult<Response<Body>> {
         let Some(reason) = self.0 else {
             return Ok(response.await);
         };

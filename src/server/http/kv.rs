@@ -21,10 +21,9 @@ use super::{
     request::{Params, conditional, conditions, key_in_path},
 };
 use crate::{
-    api::etcd::{BEHIND_ENTRIES, LEADER_HEARD_MS},
+    api::request::add_staleness,
     gateway::{GatewayError, WriteReply},
     machine::{Caller, KeyRange, KeyValue, Op, OpResult, Query, Txn},
-    node::Behind,
     tls::explain,
     types::Revision,
 };
@@ -68,17 +67,6 @@ pub(super) async fn get(
     Ok(response)
 }
 
-/// Adds the maximum staleness to the headers of a stale read's response.
-pub(super) fn add_staleness(headers: &mut HeaderMap, behind: Option<Behind>) {
-    let Some(behind) = behind else {
-        return;
-    };
-    headers.insert(BEHIND_ENTRIES, behind.entries.into());
-    if let Some(ms) = behind.leader_heard_ms {
-        headers.insert(LEADER_HEARD_MS, ms.into());
-    }
-}
-
 pub(super) async fn put(
     State(app): State<App>,
     Extension(caller): Extension<Caller>,
@@ -96,10 +84,7 @@ pub(super) async fn put(
     let revision = written.reply.revision;
     match single_result(written)? {
         OpResult::Put(_) => {
-            let mut response = Json(json!({ "revision": revision })).into_response();
-            response.headers_mut().insert(header::ETAG, etag(revision));
-            response.headers_mut().insert(REVISION, revision.into());
-            Ok(response)
+            Ok(([(header::ETAG, etag(revision))], written_at(revision)).into_response())
         }
         OpResult::Range(page) => Ok(precondition_failed(page.kvs.first())),
         OpResult::Delete { .. } | OpResult::Txn { .. } => Err(HttpError::reused_identity()),
@@ -158,11 +143,7 @@ pub(super) async fn delete(
     let revision = written.reply.revision;
     match single_result(written)? {
         OpResult::Delete { deleted: 0, .. } => Err(HttpError::key_not_found()),
-        OpResult::Delete { .. } => {
-            let mut response = Json(json!({ "revision": revision })).into_response();
-            response.headers_mut().insert(REVISION, revision.into());
-            Ok(response)
-        }
+        OpResult::Delete { .. } => Ok(written_at(revision)),
         OpResult::Range(page) => Ok(precondition_failed(page.kvs.first())),
         OpResult::Put(_) | OpResult::Txn { .. } => Err(HttpError::reused_identity()),
     }
@@ -193,6 +174,12 @@ impl App {
     }
 }
 
+/// Returns the response to a write.
+fn written_at(revision: Revision) -> Response {
+    let header = [(REVISION, HeaderValue::from(revision))];
+    (header, Json(json!({ "revision": revision }))).into_response()
+}
+
 /// Returns the response with a value and its revisions.
 fn value_response(kv: KeyValue) -> Response {
     let octets = [(header::CONTENT_TYPE, "application/octet-stream")];
@@ -210,13 +197,8 @@ fn precondition_failed(current: Option<&KeyValue>) -> Response {
         Some(kv) => format!("the key is at revision {}", kv.mod_revision),
         None => "the key does not exist".to_owned(),
     };
-    let mut response = HttpError::new(StatusCode::PRECONDITION_FAILED, error).into_response();
-    if let Some(kv) = current {
-        response
-            .headers_mut()
-            .insert(header::ETAG, etag(kv.mod_revision));
-    }
-    response
+    let etag = current.map(|kv| [(header::ETAG, etag(kv.mod_revision))]);
+    (etag, HttpError::new(StatusCode::PRECONDITION_FAILED, error)).into_response()
 }
 
 fn etag(revision: Revision) -> HeaderValue {

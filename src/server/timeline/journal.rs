@@ -134,7 +134,7 @@ async fn replace(disk: &dyn Disk, text: &str) -> DiskResult<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::env::{MemDisk, task::block_on};
+    use crate::env::MemDisk;
 
     fn events(times: std::ops::Range<u64>) -> Vec<ClusterEvent> {
         let event = |time_ms| ClusterEvent {
@@ -144,51 +144,45 @@ mod tests {
         times.map(event).collect()
     }
 
-    #[test]
-    fn the_latest_events_outlast_a_power_failure_in_a_file_of_bounded_size() {
-        block_on(async {
-            let disk = MemDisk::new();
-            let journal = EventJournal::load(&disk).await;
-            for first in (0..10_000).step_by(500) {
-                journal.add(events(first..first + 500));
-                journal.save(&disk).await;
-                assert!(journal.0.lock().lines <= Some(2 * EVENTS_MAX));
-            }
-            let journal = EventJournal::load(&disk.restart()).await;
-            assert_eq!(journal.latest(usize::MAX), events(8_000..10_000));
-        });
+    #[tokio::test]
+    async fn the_latest_events_outlast_a_power_failure_in_a_file_of_bounded_size() {
+        let disk = MemDisk::new();
+        let journal = EventJournal::load(&disk).await;
+        for first in (0..10_000).step_by(500) {
+            journal.add(events(first..first + 500));
+            journal.save(&disk).await;
+            assert!(journal.0.lock().lines <= Some(2 * EVENTS_MAX));
+        }
+        let journal = EventJournal::load(&disk.restart()).await;
+        assert_eq!(journal.latest(usize::MAX), events(8_000..10_000));
     }
 
-    #[test]
-    fn a_file_of_cluster_version_5_is_read_whole() {
-        block_on(async {
-            let text = include_str!("../../../tests/data/events.jsonl");
-            let disk = MemDisk::new();
-            replace(&disk, text).await.unwrap();
-            let events = EventJournal::load(&disk).await.latest(usize::MAX);
-            assert_eq!(events.len(), text.lines().count());
-            assert_eq!(events[1].text, "node-1 is the leader, in term 1");
-        });
+    #[tokio::test]
+    async fn a_file_of_cluster_version_5_is_read_whole() {
+        let text = include_str!("../../../tests/data/events.jsonl");
+        let disk = MemDisk::new();
+        replace(&disk, text).await.unwrap();
+        let events = EventJournal::load(&disk).await.latest(usize::MAX);
+        assert_eq!(events.len(), text.lines().count());
+        assert_eq!(events[1].text, "node-1 is the leader, in term 1");
     }
 
-    #[test]
-    fn a_torn_line_and_a_lost_file_cost_no_other_event() {
-        block_on(async {
-            let disk = MemDisk::new();
-            let journal = EventJournal::default();
-            journal.add(events(0..2));
-            journal.save(&disk).await;
-            append(&disk, "{\"time_ms\":").await.unwrap();
-            let journal = EventJournal::load(&disk).await;
-            journal.add(events(2..3));
-            journal.save(&disk).await;
-            assert_eq!(EventJournal::load(&disk).await.latest(9), events(0..3));
+    #[tokio::test]
+    async fn a_torn_line_and_a_lost_file_cost_no_other_event() {
+        let disk = MemDisk::new();
+        let journal = EventJournal::default();
+        journal.add(events(0..2));
+        journal.save(&disk).await;
+        append(&disk, "{\"time_ms\":").await.unwrap();
+        let journal = EventJournal::load(&disk).await;
+        journal.add(events(2..3));
+        journal.save(&disk).await;
+        assert_eq!(EventJournal::load(&disk).await.latest(9), events(0..3));
 
-            disk.remove(EVENTS_FILES[0]).await.unwrap();
-            journal.add(events(3..4));
-            journal.save(&disk).await;
-            journal.save(&disk).await;
-            assert_eq!(EventJournal::load(&disk).await.latest(9), events(0..4));
-        });
+        disk.remove(EVENTS_FILES[0]).await.unwrap();
+        journal.add(events(3..4));
+        journal.save(&disk).await;
+        journal.save(&disk).await;
+        assert_eq!(EventJournal::load(&disk).await.latest(9), events(0..4));
     }
 }

@@ -110,80 +110,76 @@ struct OpenResults {
     refused: usize,
 }
 
-#[test]
-fn whichever_byte_changes_term_and_vote_stay() {
-    block_on(async {
-        let life = live(4).await;
-        // Begins a segment and stops before it contains a record.
-        open(&life.disk).await;
-        let files = life.files().await;
-        assert!(files.len() > 2, "{files:?}");
-        let mut tally = OpenResults::default();
-        for file in &files {
-            let length = life.disk.contents(file).len();
-            let offsets = 0..(life.end(file) + 20).min(length);
-            for offset in offsets.filter(|at| life.is_worth_damage(file, *at)) {
-                let disk = life.disk.restart();
-                disk.flip_bit(file, offset);
-                let what = format!("{file} at {offset}");
-                match try_open(&disk).await {
-                    // A single corrupt place can always be recovered.
-                    Err(error) => panic!("{what}: {error}"),
-                    Ok((_, found)) => {
-                        let found = &found[&SHARD];
-                        life.check(found, &what);
-                        match found.damaged {
-                            true => tally.damaged += 1,
-                            false => tally.intact += 1,
-                        }
-                        let (_, again) = open(&disk.restart()).await;
-                        assert_eq!(&again[&SHARD], found, "{what}");
+#[tokio::test]
+async fn whichever_byte_changes_term_and_vote_stay() {
+    let life = live(4).await;
+    // Begins a segment and stops before it contains a record.
+    open(&life.disk).await;
+    let files = life.files().await;
+    assert!(files.len() > 2, "{files:?}");
+    let mut tally = OpenResults::default();
+    for file in &files {
+        let length = life.disk.contents(file).len();
+        let offsets = 0..(life.end(file) + 20).min(length);
+        for offset in offsets.filter(|at| life.is_worth_damage(file, *at)) {
+            let disk = life.disk.restart();
+            disk.flip_bit(file, offset);
+            let what = format!("{file} at {offset}");
+            match try_open(&disk).await {
+                // A single corrupt place can always be recovered.
+                Err(error) => panic!("{what}: {error}"),
+                Ok((_, found)) => {
+                    let found = &found[&SHARD];
+                    life.check(found, &what);
+                    match found.damaged {
+                        true => tally.damaged += 1,
+                        false => tally.intact += 1,
                     }
+                    let (_, again) = open(&disk.restart()).await;
+                    assert_eq!(&again[&SHARD], found, "{what}");
                 }
             }
         }
-        assert!(tally.damaged > 1000, "{tally:?}");
-    });
+    }
+    assert!(tally.damaged > 1000, "{tally:?}");
 }
 
-#[test]
-fn two_damaged_places_never_make_an_older_vote() {
-    block_on(async {
-        let life = live(3).await;
-        let files = life.files().await;
-        let mut tally = OpenResults::default();
-        let mut places = Vec::new();
-        for (rank, file) in files.iter().enumerate() {
-            let is_late = rank + 2 >= files.len();
-            let step = if is_late { 18 } else { 300 };
-            let written = (32..life.end(file)).filter(|at| life.is_worth_damage(file, *at));
-            places.extend(written.step_by(step).map(|at| (file, at)));
-        }
-        for (rank, first) in places.iter().enumerate() {
-            for second in &places[rank + 1..] {
-                let disk = life.disk.restart();
-                for (file, offset) in [first, second] {
-                    disk.flip_bit(file, *offset);
+#[tokio::test]
+async fn two_damaged_places_never_make_an_older_vote() {
+    let life = live(3).await;
+    let files = life.files().await;
+    let mut tally = OpenResults::default();
+    let mut places = Vec::new();
+    for (rank, file) in files.iter().enumerate() {
+        let is_late = rank + 2 >= files.len();
+        let step = if is_late { 18 } else { 300 };
+        let written = (32..life.end(file)).filter(|at| life.is_worth_damage(file, *at));
+        places.extend(written.step_by(step).map(|at| (file, at)));
+    }
+    for (rank, first) in places.iter().enumerate() {
+        for second in &places[rank + 1..] {
+            let disk = life.disk.restart();
+            for (file, offset) in [first, second] {
+                disk.flip_bit(file, *offset);
+            }
+            let what = format!("{first:?} {second:?}");
+            match try_open(&disk).await {
+                Err(error) => {
+                    tally.refused += 1;
+                    let error = error.to_string();
+                    assert!(error.contains("--join"), "{what}: {error}");
                 }
-                let what = format!("{first:?} {second:?}");
-                match try_open(&disk).await {
-                    Err(error) => {
-                        tally.refused += 1;
-                        let error = error.to_string();
-                        assert!(error.contains("--join"), "{what}: {error}");
-                    }
-                    Ok((_, found)) if found[&SHARD].damaged => {
-                        life.check(&found[&SHARD], &what);
-                        tally.damaged += 1;
-                    }
-                    // Both places were in the last batch.
-                    Ok(_) => tally.intact += 1,
+                Ok((_, found)) if found[&SHARD].damaged => {
+                    life.check(&found[&SHARD], &what);
+                    tally.damaged += 1;
                 }
+                // Both places were in the last batch.
+                Ok(_) => tally.intact += 1,
             }
         }
-        assert!(tally.damaged > 100 && tally.refused > 0, "{tally:?}");
-        assert!(tally.intact < 100, "{tally:?}");
-    });
+    }
+    assert!(tally.damaged > 100 && tally.refused > 0, "{tally:?}");
+    assert!(tally.intact < 100, "{tally:?}");
 }
 
 /// Returns the log with a corrupt record near its beginning.
@@ -194,158 +190,146 @@ async fn damaged(life: &Life) -> MemDisk {
     disk
 }
 
-#[test]
-fn a_stop_after_any_operation_of_the_recovery_finds_the_same_again() {
-    block_on(async {
-        let life = live(2).await;
-        let pristine = damaged(&life).await;
-        let expected = open(&pristine.restart()).await.1;
-        assert!(expected[&SHARD].damaged);
-        let mut stops = 0;
-        for first in 0.. {
-            let disk = pristine.restart();
-            disk.stop_after(first);
-            let is_done = try_open(&disk).await.is_ok();
-            for step in 0..20 {
-                let (power, second) = (step % 2 == 0, step / 2 * 3 + first % 3);
-                let again = |disk: &MemDisk| match power {
-                    true => disk.restart(),
-                    false => disk.restart_keeping_unsynced(),
-                };
-                let disk = again(&disk);
-                disk.stop_after(second);
-                let is_second = try_open(&disk).await.is_ok();
-                let (_, found) = open(&again(&disk)).await;
-                assert_eq!(
-                    found, expected,
-                    "stopped at {first}, {second}, power {power}"
-                );
-                stops += 1;
-                if is_second && power {
-                    break;
-                }
-            }
-            if is_done {
+#[tokio::test]
+async fn a_stop_after_any_operation_of_the_recovery_finds_the_same_again() {
+    let life = live(2).await;
+    let pristine = damaged(&life).await;
+    let expected = open(&pristine.restart()).await.1;
+    assert!(expected[&SHARD].damaged);
+    let mut stops = 0;
+    for first in 0.. {
+        let disk = pristine.restart();
+        disk.stop_after(first);
+        let is_done = try_open(&disk).await.is_ok();
+        for step in 0..20 {
+            let (power, second) = (step % 2 == 0, step / 2 * 3 + first % 3);
+            let again = |disk: &MemDisk| match power {
+                true => disk.restart(),
+                false => disk.restart_keeping_unsynced(),
+            };
+            let disk = again(&disk);
+            disk.stop_after(second);
+            let is_second = try_open(&disk).await.is_ok();
+            let (_, found) = open(&again(&disk)).await;
+            assert_eq!(
+                found, expected,
+                "stopped at {first}, {second}, power {power}"
+            );
+            stops += 1;
+            if is_second && power {
                 break;
             }
         }
-        assert!(stops > 200, "{stops}");
-    });
-}
-
-#[test]
-fn a_damaged_log_stays_so_until_it_is_healed() {
-    block_on(async {
-        let life = live(4).await;
-        let disk = damaged(&life).await;
-        let (mut store, found) = open(&disk).await;
-        let mut log = found[&SHARD].clone();
-        let (disk, mark) = (disk.restart(), |damaged, index| Persist {
-            damaged,
-            ..entries(90, index..=index)
-        });
-        drop(store);
-        // Enough segments to remove all those that the recovery wrote.
-        let mut disk = disk;
-        for round in 0..30 {
-            (store, _) = open(&disk).await;
-            // Healed, corrupted again without being noticed, and healed at the end.
-            let damaged = [(15, false), (18, true), (20, false)];
-            let damaged = damaged.into_iter().find(|(at, _)| *at == round);
-            let batch = mark(damaged.map(|(_, damaged)| damaged), last(&log).index + 1);
-            store.append(SHARD, &batch);
-            store.commit().await.unwrap();
-            persist(&mut log, &batch);
-            log.damaged = batch.damaged.unwrap_or(log.damaged);
-            let at = last(&log);
-            compact(&mut log, base(at.term, at.index));
-            store.compact(SHARD, log.base.clone()).await.unwrap();
-            store.commit().await.unwrap();
-            disk = disk.restart();
-            let (_, found) = open(&disk).await;
-            assert_eq!(found[&SHARD], log, "round {round}");
-            disk = disk.restart();
+        if is_done {
+            break;
         }
-        assert!(!log.damaged);
-    });
+    }
+    assert!(stops > 200, "{stops}");
 }
 
-#[test]
-fn a_missing_segment_is_refused_with_the_remedy() {
-    block_on(async {
-        let life = live(4).await;
-        let disk = life.disk.restart();
-        disk.remove(&life.files().await[1]).await.unwrap();
-        let error = try_open(&disk).await.err().unwrap().to_string();
-        assert!(
-            error.contains("missing") && error.contains("--join"),
-            "{error}"
-        );
+#[tokio::test]
+async fn a_damaged_log_stays_so_until_it_is_healed() {
+    let life = live(4).await;
+    let disk = damaged(&life).await;
+    let (mut store, found) = open(&disk).await;
+    let mut log = found[&SHARD].clone();
+    let (disk, mark) = (disk.restart(), |damaged, index| Persist {
+        damaged,
+        ..entries(90, index..=index)
     });
-}
-
-#[test]
-fn a_vote_that_was_the_last_thing_written_survives_any_byte() {
-    block_on(async {
-        let pristine = MemDisk::new();
-        let (mut store, _) = open(&pristine).await;
-        for batch in [entries(1, 1..=1), vote(5, 2)] {
-            store.append(SHARD, &batch);
-            store.commit().await.unwrap();
-        }
-        let file = format!("raft/{}", pristine.list("raft").await.unwrap()[0]);
-        let mut tried = 0;
-        for offset in 32..pristine.contents(&file).len() {
-            let disk = pristine.restart();
-            disk.flip_bit(&file, offset);
-            if let Ok((_, found)) = try_open(&disk).await {
-                assert_eq!(
-                    Some(found[&SHARD].hard_state),
-                    vote(5, 2).hard_state,
-                    "{offset}"
-                );
-                tried += 1;
-            }
-        }
-        assert!(tried > 0);
-    });
-}
-
-#[test]
-fn the_vote_of_a_salvaged_log_survives_the_loss_of_its_first_block() {
-    block_on(async {
-        let disk = damaged(&live(3).await).await;
-        let (_, salvaged) = open(&disk).await;
-        assert!(salvaged[&SHARD].damaged);
-        let disk = disk.restart();
-        let names = disk.list("raft").await.unwrap();
-        let segment = names.iter().find(|name| name.ends_with(".wal")).unwrap();
-        let file = format!("raft/{segment}");
-        (32..4_096).for_each(|offset| disk.flip_bit(&file, offset));
+    drop(store);
+    // Enough segments to remove all those that the recovery wrote.
+    let mut disk = disk;
+    for round in 0..30 {
+        (store, _) = open(&disk).await;
+        // Healed, corrupted again without being noticed, and healed at the end.
+        let damaged = [(15, false), (18, true), (20, false)];
+        let damaged = damaged.into_iter().find(|(at, _)| *at == round);
+        let batch = mark(damaged.map(|(_, damaged)| damaged), last(&log).index + 1);
+        store.append(SHARD, &batch);
+        store.commit().await.unwrap();
+        persist(&mut log, &batch);
+        log.damaged = batch.damaged.unwrap_or(log.damaged);
+        let at = last(&log);
+        compact(&mut log, base(at.term, at.index));
+        store.compact(SHARD, log.base.clone()).await.unwrap();
+        store.commit().await.unwrap();
+        disk = disk.restart();
         let (_, found) = open(&disk).await;
-        assert_eq!(found[&SHARD].hard_state, salvaged[&SHARD].hard_state);
-    });
+        assert_eq!(found[&SHARD], log, "round {round}");
+        disk = disk.restart();
+    }
+    assert!(!log.damaged);
 }
 
-#[test]
-fn no_damage_brings_back_a_log_that_was_forgotten() {
-    block_on(async {
-        let life = live(2).await;
-        let open = |disk: &MemDisk| LogStore::open(Arc::new(disk.clone()), "raft", SEGMENT_BYTES);
-        let (mut store, _) = open(&life.disk).await.unwrap();
-        let forgotten = store.forget(SHARD, Membership::default()).await.unwrap();
-        let (_, logs) = open(&life.disk.restart()).await.unwrap();
-        assert_eq!(logs[&SHARD], forgotten);
-        let names = life.disk.list("raft").await.unwrap();
-        for name in names.iter().filter(|name| name.ends_with(".wal")) {
-            let path = format!("raft/{name}");
-            for offset in (0..life.disk.contents(&path).len()).step_by(37) {
-                let damaged = life.disk.restart();
-                damaged.flip_bit(&path, offset);
-                if let Ok((_, logs)) = open(&damaged).await {
-                    assert_eq!(logs[&SHARD], forgotten, "{path} at {offset}");
-                }
+#[tokio::test]
+async fn a_missing_segment_is_refused_with_the_remedy() {
+    let life = live(4).await;
+    let disk = life.disk.restart();
+    disk.remove(&life.files().await[1]).await.unwrap();
+    let error = try_open(&disk).await.err().unwrap().to_string();
+    assert!(
+        error.contains("missing") && error.contains("--join"),
+        "{error}"
+    );
+}
+
+#[tokio::test]
+async fn a_vote_that_was_the_last_thing_written_survives_any_byte() {
+    let pristine = MemDisk::new();
+    let (mut store, _) = open(&pristine).await;
+    for batch in [entries(1, 1..=1), vote(5, 2)] {
+        store.append(SHARD, &batch);
+        store.commit().await.unwrap();
+    }
+    let file = format!("raft/{}", pristine.list("raft").await.unwrap()[0]);
+    let mut tried = 0;
+    for offset in 32..pristine.contents(&file).len() {
+        let disk = pristine.restart();
+        disk.flip_bit(&file, offset);
+        if let Ok((_, found)) = try_open(&disk).await {
+            assert_eq!(
+                Some(found[&SHARD].hard_state),
+                vote(5, 2).hard_state,
+                "{offset}"
+            );
+            tried += 1;
+        }
+    }
+    assert!(tried > 0);
+}
+
+#[tokio::test]
+async fn the_vote_of_a_salvaged_log_survives_the_loss_of_its_first_block() {
+    let disk = damaged(&live(3).await).await;
+    let (_, salvaged) = open(&disk).await;
+    assert!(salvaged[&SHARD].damaged);
+    let disk = disk.restart();
+    let names = disk.list("raft").await.unwrap();
+    let segment = names.iter().find(|name| name.ends_with(".wal")).unwrap();
+    let file = format!("raft/{segment}");
+    (32..4_096).for_each(|offset| disk.flip_bit(&file, offset));
+    let (_, found) = open(&disk).await;
+    assert_eq!(found[&SHARD].hard_state, salvaged[&SHARD].hard_state);
+}
+
+#[tokio::test]
+async fn no_damage_brings_back_a_log_that_was_forgotten() {
+    let life = live(2).await;
+    let open = |disk: &MemDisk| LogStore::open(Arc::new(disk.clone()), "raft", SEGMENT_BYTES);
+    let (mut store, _) = open(&life.disk).await.unwrap();
+    let forgotten = store.forget(SHARD, Membership::default()).await.unwrap();
+    let (_, logs) = open(&life.disk.restart()).await.unwrap();
+    assert_eq!(logs[&SHARD], forgotten);
+    let names = life.disk.list("raft").await.unwrap();
+    for name in names.iter().filter(|name| name.ends_with(".wal")) {
+        let path = format!("raft/{name}");
+        for offset in (0..life.disk.contents(&path).len()).step_by(37) {
+            let damaged = life.disk.restart();
+            damaged.flip_bit(&path, offset);
+            if let Ok((_, logs)) = open(&damaged).await {
+                assert_eq!(logs[&SHARD], forgotten, "{path} at {offset}");
             }
         }
-    });
+    }
 }

@@ -132,82 +132,71 @@ async fn refuses_without(newer: HardState, written: &[WrittenRecord], disk: &Mem
     refuses(disk, &format!("without {newer:?}")).await;
 }
 
-#[test]
-fn an_older_vote_never_stands_in_for_one_of_which_every_record_is_damaged() {
-    block_on(async {
-        for [older, newer] in changes() {
-            let batches = [
-                vote(older),
-                entries(1, 1..=1),
-                vote(newer),
-                entries(1, 2..=3),
-            ];
-            let pristine = log_of(&batches.map(|batch| (SHARD, batch))).await;
-            known_or_refused(&pristine, newer, None).await;
-        }
-    });
+#[tokio::test]
+async fn an_older_vote_never_stands_in_for_one_of_which_every_record_is_damaged() {
+    for [older, newer] in changes() {
+        let batches = [
+            vote(older),
+            entries(1, 1..=1),
+            vote(newer),
+            entries(1, 2..=3),
+        ];
+        let pristine = log_of(&batches.map(|batch| (SHARD, batch))).await;
+        known_or_refused(&pristine, newer, None).await;
+    }
 }
 
-#[test]
-fn a_vote_between_two_damaged_places_is_no_witness() {
-    block_on(async {
-        for [older, newer] in changes() {
-            // The second entry's batch repeats the older vote. Because the first entry is corrupt, that vote is
-            // after one corrupt place and before another.
-            let first = Persist {
-                hard_state: Some(older),
-                ..entries(1, 1..=1)
-            };
-            let batches = [first, entries(1, 2..=2), vote(newer), entries(1, 3..=3)];
-            let pristine = log_of(&batches.map(|batch| (SHARD, batch))).await;
-            known_or_refused(&pristine, newer, Some(1)).await;
-        }
-    });
+#[tokio::test]
+async fn a_vote_between_two_damaged_places_is_no_witness() {
+    for [older, newer] in changes() {
+        // The second entry's batch repeats the older vote. Because the first entry is corrupt, that vote is
+        // after one corrupt place and before another.
+        let first = Persist {
+            hard_state: Some(older),
+            ..entries(1, 1..=1)
+        };
+        let batches = [first, entries(1, 2..=2), vote(newer), entries(1, 3..=3)];
+        let pristine = log_of(&batches.map(|batch| (SHARD, batch))).await;
+        known_or_refused(&pristine, newer, Some(1)).await;
+    }
 }
 
-#[test]
-fn another_shard_is_no_witness() {
-    block_on(async {
-        for [older, newer] in changes() {
-            let pristine = log_of(&[
-                (SHARD, vote(older)),
-                (SHARD, vote(newer)),
-                (OTHER, vote(newer)),
-                (OTHER, vote(voted(7, 3))),
-            ])
-            .await;
-            let written = records(&pristine.restart()).await;
-            refuses_without(newer, &written, &pristine).await;
-        }
-    });
+#[tokio::test]
+async fn another_shard_is_no_witness() {
+    for [older, newer] in changes() {
+        let pristine = log_of(&[
+            (SHARD, vote(older)),
+            (SHARD, vote(newer)),
+            (OTHER, vote(newer)),
+            (OTHER, vote(voted(7, 3))),
+        ])
+        .await;
+        let written = records(&pristine.restart()).await;
+        refuses_without(newer, &written, &pristine).await;
+    }
 }
 
-#[test]
-fn a_segment_that_holds_nothing_is_no_witness() {
-    block_on(async {
-        for [older, newer] in changes() {
-            let pristine = log_of(&[older, newer].map(|one| (SHARD, vote(one)))).await;
-            // Stops after the link of the new segment, which proves that the votes had been durable.
-            let written = records(&pristine).await;
-            refuses_without(newer, &written, &pristine).await;
-        }
-    });
+#[tokio::test]
+async fn a_segment_that_holds_nothing_is_no_witness() {
+    for [older, newer] in changes() {
+        let pristine = log_of(&[older, newer].map(|one| (SHARD, vote(one)))).await;
+        // Stops after the link of the new segment, which proves that the votes had been durable.
+        let written = records(&pristine).await;
+        refuses_without(newer, &written, &pristine).await;
+    }
 }
 
-#[test]
-fn no_block_holds_both_records_of_a_vote() {
-    block_on(async {
-        for [older, newer] in changes() {
-            let disk = log_of(&[older, newer].map(|one| (SHARD, vote(one)))).await;
-            let written = records(&disk.restart()).await;
-            let copies: Vec<&WrittenRecord> =
-                written.iter().filter(|one| one.says(newer)).collect();
-            let [first, again] = copies[..] else {
-                panic!("{} records", copies.len());
-            };
-            assert_eq!(first.file, again.file);
-            // They are not in the same disk block.
-            assert!(again.offset > first.offset + 64 + 4_096);
-        }
-    });
+#[tokio::test]
+async fn no_block_holds_both_records_of_a_vote() {
+    for [older, newer] in changes() {
+        let disk = log_of(&[older, newer].map(|one| (SHARD, vote(one)))).await;
+        let written = records(&disk.restart()).await;
+        let copies: Vec<&WrittenRecord> = written.iter().filter(|one| one.says(newer)).collect();
+        let [first, again] = copies[..] else {
+            panic!("{} records", copies.len());
+        };
+        assert_eq!(first.file, again.file);
+        // They are not in the same disk block.
+        assert!(again.offset > first.offset + 64 + 4_096);
+    }
 }

@@ -28,7 +28,7 @@ const VERSION_TIMEOUTS: u64 = 2;
 const SUCCESSOR_TIMEOUTS: u64 = 20;
 
 /// The state that the leader plans changes of members with.
-pub(super) struct Admin {
+pub(in crate::replica) struct Admin {
     /// Reads the applied users.
     reader: Reader,
     /// The applied membership.
@@ -39,7 +39,7 @@ pub(super) struct Admin {
     version_deadline_us: Option<u64>,
     /// The standby that was last asked to lead, and the time until which it is to vote for that, in microseconds.
     successor: Option<(NodeId, u64)>,
-    pub departures: Departures,
+    pub(super) departures: Departures,
 }
 
 impl Admin {
@@ -62,7 +62,7 @@ impl Admin {
     }
 
     /// Executes the command of a caller, if this node leads, and logs it for auditors.
-    pub(super) fn execute(
+    pub fn execute(
         &mut self,
         group: &mut RaftGroup,
         proposer: &mut Proposer,

@@ -23,7 +23,7 @@ type RequestBatch = Vec<(LeaseRequest, Waiter)>;
 
 /// The requests about leases that are not answered.
 #[derive(Debug, Default)]
-pub(super) struct LeaseRequests {
+pub(in crate::replica) struct LeaseRequests {
     /// The requests since the last turn of the replica loop.
     arrived: RequestBatch,
     /// The batches that wait until the leader is confirmed.

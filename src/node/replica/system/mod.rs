@@ -27,21 +27,20 @@ use super::{
     space::ClusterSpace,
 };
 use crate::{
-    cluster::{AdminCommand, Roster},
+    cluster::Roster,
     env::task::watch,
-    machine::{Caller, ClientTxn, LeaseChange, Machine, Reader, SlotMap},
-    node::{replica::resources::NodeResources, waiter::Waiter},
-    rpc::LeaseRequest,
+    machine::{ClientTxn, LeaseChange, Machine, Reader, SlotMap},
+    node::replica::resources::NodeResources,
 };
 
 pub(super) use upkeep::compact_history;
 
 /// The state of these duties in one replica.
 pub(super) struct SystemDuties {
-    admin: Admin,
+    pub admin: Admin,
     timers: LeaseTimers,
-    lease_requests: LeaseRequests,
-    upkeep: Upkeep,
+    pub lease_requests: LeaseRequests,
+    pub upkeep: Upkeep,
     pub coordinator: Coordinator,
     placer: Placer,
     reader: Reader,
@@ -117,31 +116,10 @@ impl SystemDuties {
         }
     }
 
-    /// Executes an administrative command of a caller, if this replica leads.
-    pub fn admin(
-        &mut self,
-        group: &mut RaftGroup,
-        proposer: &mut Proposer,
-        command: AdminCommand,
-        caller: &Caller,
-    ) -> RequestStep {
-        self.admin.execute(group, proposer, command, caller)
-    }
-
-    /// Returns true while the state is a restored one whose revision no leader has chosen.
-    pub fn is_sealed(&mut self) -> bool {
-        self.upkeep.is_sealed()
-    }
-
     /// Follows the applied state, in which these leases have changed.
     pub fn applied(&mut self, changes: Vec<LeaseChange>, now_us: u64) {
         self.map = self.reader.slot_map();
         self.timers.update(changes, now_us);
-    }
-
-    /// Takes a request about leases. It is answered once the leader is confirmed.
-    pub fn take_lease_request(&mut self, group: &RaftGroup, request: LeaseRequest, waiter: Waiter) {
-        self.lease_requests.take(group, request, waiter);
     }
 
     /// Advances the transactions over several slots, and has the leader confirmed for the requests about leases that have

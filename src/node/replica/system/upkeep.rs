@@ -31,7 +31,7 @@ const REVISION_EPOCH_MS: u64 = 1_577_836_800_000;
 const REVISIONS_PER_MS: u64 = 100;
 
 /// The times at which these duties are due.
-pub(super) struct Upkeep {
+pub(in crate::replica) struct Upkeep {
     /// Reads the applied state.
     reader: Reader,
     /// The applied membership.
@@ -78,7 +78,7 @@ impl Upkeep {
     }
 
     /// Returns true while the state is a restored one whose revision no leader has chosen.
-    pub(super) fn is_sealed(&mut self) -> bool {
+    pub fn is_sealed(&mut self) -> bool {
         // An empty state may still be replaced by a sealed one, but its node cannot lead before.
         self.may_be_sealed = self.may_be_sealed && self.reader.is_sealed();
         self.may_be_sealed

@@ -108,40 +108,36 @@ async fn until(mut is_reached: impl AsyncFnMut() -> bool) {
     timeout(Duration::from_secs(60), waiting).await.unwrap();
 }
 
-#[test]
-fn all_shards_serve_on_one_node_and_come_back_after_a_power_loss() {
-    block_on(async {
-        let disk = MemDisk::new();
-        let node = start(&disk).await.unwrap();
-        for shard in (1..=64).map(ShardId) {
-            found(&node, shard).await.unwrap();
-            found(&node, shard).await.unwrap();
-            put(&node, shard, shard.to_string()).await;
-        }
-        node.stop();
-        let node = start(&disk.restart()).await.unwrap();
-        assert_eq!(shards(&node), Vec::from_iter(0..=64));
-        for shard in (0..=64).map(ShardId) {
-            assert_eq!(count(&node, shard).await, shard.0.min(1) as usize);
-        }
-    });
+#[tokio::test]
+async fn all_shards_serve_on_one_node_and_come_back_after_a_power_loss() {
+    let disk = MemDisk::new();
+    let node = start(&disk).await.unwrap();
+    for shard in (1..=64).map(ShardId) {
+        found(&node, shard).await.unwrap();
+        found(&node, shard).await.unwrap();
+        put(&node, shard, shard.to_string()).await;
+    }
+    node.stop();
+    let node = start(&disk.restart()).await.unwrap();
+    assert_eq!(shards(&node), Vec::from_iter(0..=64));
+    for shard in (0..=64).map(ShardId) {
+        assert_eq!(count(&node, shard).await, shard.0.min(1) as usize);
+    }
 }
 
-#[test]
-fn only_the_system_group_has_leases_and_members() {
-    block_on(async {
-        let node = with_data(&MemDisk::new()).await;
-        let leases = node.lease(SHARD, LeaseRequest::List, u64::MAX).await;
-        assert_eq!(
-            leases,
-            Ok(LeaseResult::Retry("shard 0 has the leases".into()))
-        );
-        let lead = node.admin(SHARD, &AdminCommand::Lead(None), u64::MAX).await;
-        assert_eq!(
-            lead,
-            Ok(AdminResult::NotDone("shard 0 has the members".into()))
-        );
-    });
+#[tokio::test]
+async fn only_the_system_group_has_leases_and_members() {
+    let node = with_data(&MemDisk::new()).await;
+    let leases = node.lease(SHARD, LeaseRequest::List, u64::MAX).await;
+    assert_eq!(
+        leases,
+        Ok(LeaseResult::Retry("shard 0 has the leases".into()))
+    );
+    let lead = node.admin(SHARD, &AdminCommand::Lead(None), u64::MAX).await;
+    assert_eq!(
+        lead,
+        Ok(AdminResult::NotDone("shard 0 has the members".into()))
+    );
 }
 
 #[test]
@@ -182,78 +178,70 @@ fn a_power_loss_at_any_step_of_a_removal_leaves_the_whole_replica_or_nothing() {
     assert!(outcomes.len() > 10 && outcomes[0], "{outcomes:?}");
 }
 
-#[test]
-fn an_idle_shard_does_not_keep_the_segments_that_others_fill() {
-    block_on(async {
-        let disk = MemDisk::new();
-        let node = start(&disk).await.unwrap();
-        found(&node, SHARD).await.unwrap();
-        put(&node, SHARD, "only".into()).await;
-        for key in 0..1_000 {
-            put(&node, ShardId(0), key.to_string()).await;
-        }
-        until(async || files(&disk, LOG_DIR).await <= 10).await;
-        node.stop();
-        assert_eq!(
-            count(&start(&disk.restart()).await.unwrap(), SHARD).await,
-            1
-        );
-    });
+#[tokio::test]
+async fn an_idle_shard_does_not_keep_the_segments_that_others_fill() {
+    let disk = MemDisk::new();
+    let node = start(&disk).await.unwrap();
+    found(&node, SHARD).await.unwrap();
+    put(&node, SHARD, "only".into()).await;
+    for key in 0..1_000 {
+        put(&node, ShardId(0), key.to_string()).await;
+    }
+    until(async || files(&disk, LOG_DIR).await <= 10).await;
+    node.stop();
+    assert_eq!(
+        count(&start(&disk.restart()).await.unwrap(), SHARD).await,
+        1
+    );
 }
 
-#[test]
-fn the_mark_of_release_0_3_keeps_the_files_of_all_shards_and_serves_none() {
-    block_on(async {
-        let disk = MemDisk::new();
-        let node = with_data(&disk).await;
-        create_mark(&node.sharding().node.disk, "FENCED", "a reason")
-            .await
-            .unwrap();
-        node.stop();
-        let disk = disk.restart();
-        let node = start(&disk).await.unwrap();
-        assert!(files(&disk, "evidence/shard-7").await > 1);
-        assert_eq!(node.stale(SHARD).unwrap().revision(), 1);
-        until(async || node.standing(SHARD).unwrap().recovering).await;
-    });
+#[tokio::test]
+async fn the_mark_of_release_0_3_keeps_the_files_of_all_shards_and_serves_none() {
+    let disk = MemDisk::new();
+    let node = with_data(&disk).await;
+    create_mark(&node.sharding().node.disk, "FENCED", "a reason")
+        .await
+        .unwrap();
+    node.stop();
+    let disk = disk.restart();
+    let node = start(&disk).await.unwrap();
+    assert!(files(&disk, "evidence/shard-7").await > 1);
+    assert_eq!(node.stale(SHARD).unwrap().revision(), 1);
+    until(async || node.standing(SHARD).unwrap().recovering).await;
 }
 
-#[test]
-fn a_node_does_not_start_if_the_log_has_lost_a_whole_shard() {
-    block_on(async {
-        let disk = MemDisk::new();
-        with_data(&disk).await.stop();
-        let disk = disk.restart();
-        for name in disk.list(LOG_DIR).await.unwrap() {
-            disk.remove(&format!("{LOG_DIR}/{name}")).await.unwrap();
-        }
-        let opened = LogStore::open(Arc::new(disk.clone()), LOG_DIR, limits().segment_bytes);
-        let (mut store, _) = opened.await.unwrap();
-        store.append(ShardId(0), &Persist::default());
-        store.commit().await.unwrap();
-        drop(store);
-        let error = start(&disk).await.err().unwrap().to_string();
+#[tokio::test]
+async fn a_node_does_not_start_if_the_log_has_lost_a_whole_shard() {
+    let disk = MemDisk::new();
+    with_data(&disk).await.stop();
+    let disk = disk.restart();
+    for name in disk.list(LOG_DIR).await.unwrap() {
+        disk.remove(&format!("{LOG_DIR}/{name}")).await.unwrap();
+    }
+    let opened = LogStore::open(Arc::new(disk.clone()), LOG_DIR, limits().segment_bytes);
+    let (mut store, _) = opened.await.unwrap();
+    store.append(ShardId(0), &Persist::default());
+    store.commit().await.unwrap();
+    drop(store);
+    let error = start(&disk).await.err().unwrap().to_string();
+    assert!(
+        error.contains("s7") && error.contains("replace this node"),
+        "{error}"
+    );
+}
+
+#[tokio::test]
+async fn a_node_with_data_shards_is_no_survivor() {
+    let disk = MemDisk::new();
+    with_data(&disk).await.stop();
+    let disk: Arc<dyn Disk> = Arc::new(disk.restart());
+    let forced = force_new_cluster(disk.clone(), &limits(), &Clock::system(), true).await;
+    let read = read_survivor(disk, &limits()).await;
+    for error in [forced.err(), read.err()] {
+        let error = error.unwrap().to_string();
         assert!(
-            error.contains("s7") && error.contains("replace this node"),
+            error.contains("s7") && error.contains("restore a backup"),
             "{error}"
         );
-    });
-}
-
-#[test]
-fn a_node_with_data_shards_is_no_survivor() {
-    block_on(async {
-        let disk = MemDisk::new();
-        with_data(&disk).await.stop();
-        let disk: Arc<dyn Disk> = Arc::new(disk.restart());
-        let forced = force_new_cluster(disk.clone(), &limits(), &Clock::system(), true).await;
-        let read = read_survivor(disk, &limits()).await;
-        for error in [forced.err(), read.err()] {
-            let error = error.unwrap().to_string();
-            assert!(
-                error.contains("s7") && error.contains("restore a backup"),
-                "{error}"
-            );
-        }
-    });
+    }
 }

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sisyphus::{
-    backup::{
-        BackupCatalog, BackupError, BackupManifest, DefaultBackup, RestorePoint, save_survivor,
-    },
+    backup::{BackupCatalog, BackupManifest, DefaultBackup, RestorePoint, save_survivors},
+    config::Limits,
     env::Clock,
+    node::{SurvivorsError, read_survivors},
     rng::Rng,
     types::{Index, NodeId},
 };
@@ -141,11 +141,15 @@ impl World {
         drive: &Drive,
     ) -> Result<Option<RestoreInput>, Violation> {
         let (store, copy) = PlaceCopy::open(PlaceContents::default());
-        let saved = save_survivor(&store, drive.boot(), &Clock::system(), |_| ()).await;
-        let (name, manifest) = match saved {
-            Err(BackupError::Node(error)) if Self::is_unfit_survivor(&error) => return Ok(None),
-            saved => saved.map_err(|error| violation(format!("{node} is not saved: {error}")))?,
+        let state = match Box::pin(read_survivors(vec![drive.boot()], &Limits::default())).await {
+            Err(SurvivorsError::Unusable(_, error)) if Self::is_unfit_survivor(&error) => {
+                return Ok(None);
+            }
+            read => read.map_err(|error| violation(format!("{node} is not read: {error}")))?,
         };
+        let saved = save_survivors(&store, state, &Clock::system(), |_| ()).await;
+        let (name, manifest) =
+            saved.map_err(|error| violation(format!("{node} is not saved: {error}")))?;
         let log = read_log(drive, &self.plan.limits)
             .await
             .map_err(violation)?;

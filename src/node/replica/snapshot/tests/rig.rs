@@ -87,15 +87,11 @@ pub async fn open(disk: &MemDisk) -> Machine {
 }
 
 fn entry(index: u64) -> Bytes {
-    let put = Op::Put {
-        key: format!("key {:03}", index * 7 % ENTRIES).into(),
-        value: vec![index as u8; 100].into(),
-        want_previous: false,
-    };
-    let txn = Txn {
-        success: vec![put],
-        ..Txn::default()
-    };
+    let put = Op::put(
+        format!("key {:03}", index * 7 % ENTRIES).into(),
+        vec![index as u8; 100].into(),
+    );
+    let txn = Txn::of(put);
     Command::anonymous(Request::Txn(txn)).encode()
 }
 
