@@ -57,6 +57,9 @@ const TEST_COMMAND_INTERVAL: Duration = Duration::from_millis(50);
 /// The time after which an operator helps a node that has moved and finds no other member.
 const STRANDED_TIME: Duration = Duration::from_secs(1);
 
+/// The pause between two attempts to bind the port for clients.
+const BIND_INTERVAL: Duration = Duration::from_millis(10);
+
 /// Starts the founders of the cluster.
 pub(super) fn start_founders(world: &Arc<World>) {
     for node in world.plan.node_ids() {
@@ -350,14 +353,21 @@ impl Process {
             state.peer_service = Some(services.clone());
         });
         world.api.serves(node);
-        let serving = tonic::transport::Server::builder()
-            .add_service(KvServer::new(services.kv.clone()))
-            .add_service(AuthServer::new(services.auth.clone()))
-            .add_service(MaintenanceServer::new(services.maintenance.clone()))
-            .add_service(ClusterServer::new(services.cluster.clone()))
-            .serve(world.address(node));
-        let mut port = Tasks::default();
-        port.spawn(async move { serving.await.expect("the port is free") });
+        let (address, mut port) = (world.address(node), Tasks::default());
+        let serve = move || {
+            tonic::transport::Server::builder()
+                .add_service(KvServer::new(services.kv.clone()))
+                .add_service(AuthServer::new(services.auth.clone()))
+                .add_service(MaintenanceServer::new(services.maintenance.clone()))
+                .add_service(ClusterServer::new(services.cluster.clone()))
+                .serve(address)
+        };
+        port.spawn(async move {
+            // Unlike a kernel, madsim keeps a port taken until the last call to the previous start has ended.
+            while serve().await.is_err() {
+                tokio::time::sleep(BIND_INTERVAL).await;
+            }
+        });
         port
     }
 
