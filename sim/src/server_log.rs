@@ -30,10 +30,14 @@ use crate::{
 const PROCESS_WARNINGS_MAX: u64 = 25;
 
 /// The modules that log what strangers send.
-const MODULES: [&str; 2] = ["cluster::directory", "node::inbound"];
+const MODULES: [&str; 3] = [
+    "cluster::directory",
+    "cluster::directory::dismissal",
+    "node::host::inbound",
+];
 
 /// The module that logs an error if replicas differ.
-const CONSISTENCY_MODULE: &str = "node::repair::consistency_check";
+const CONSISTENCY_MODULE: &str = "node::replica::repair::consistency_check";
 
 /// The module that logs an error if a shard disagrees with the system group.
 const ORDER_MODULE: &str = "node::replica::data_shard::order_check";

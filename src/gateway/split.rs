@@ -34,10 +34,12 @@ impl ShardCounts {
             None if shards < present => Err(format!(
                 "the cluster has {present} shards, which cannot be merged: restore a backup into a new cluster with \
                  `--shards {shards}`"
-).into()),
+            )
+            .into()),
             None if present > present_max => Err(format!(
                 "the cluster has {present} shards: raise their number with `sicli shard split {shards}`"
-).into()),
+            )
+            .into()),
             None => Ok(true),
         }
     }

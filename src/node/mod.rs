@@ -32,7 +32,8 @@
 //! | `data_dir` | the owner of the data directory, its marks, and forcing a new cluster |
 //! | `log_store`, `status` | the Raft logs of all shards, and the log writer; the status for monitoring |
 //! | `disk_space`, `findings`, `forwarder`, `settings` | the state that the parts above share |
-//! | `failure`, `observe` | the end of the service; the events for an observer |
+//! | `observe` | the events for an observer |
+//! | `failure` | the end of the service |
 //! | `error`, `files`, `membership`, `pace`, `result`, `shard`, `waiter` | basic types and functions |
 //!
 //! # The node and its groups
