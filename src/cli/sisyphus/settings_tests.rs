@@ -114,7 +114,7 @@ fn every_flag_changes_the_settings() {
 #[test]
 fn loading_the_shown_settings_gives_them_again() {
     for settings in samples() {
-        let shown = toml::to_string(&settings).unwrap();
+        let shown = toml::to_string(&settings.clone().into_file_form()).unwrap();
         assert_eq!(load(&shown, []), Ok(settings), "{shown}");
     }
 }

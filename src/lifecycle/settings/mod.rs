@@ -8,7 +8,7 @@
 //! sections, so that a program which cannot apply a setting does not ignore it.
 //!
 //! Invariants:
-//! * Settings that [`Settings::load`] returns are valid, and loading their serialized form returns them again.
+//! * Settings that [`Settings::load`] returns are valid, and loading their [serialized form](Settings::into_file_form) returns them again.
 //! * No field holds a secret, only the name of its file.
 
 mod api;
@@ -75,6 +75,20 @@ impl Settings {
         settings.startup.check(&settings.config)?;
         settings.startup.set_first_addresses(&mut settings.config);
         Ok(settings)
+    }
+
+    /// Returns the settings in the form to serialize, which has both addresses for clients in `listen.client`.
+    pub fn into_file_form(mut self) -> Settings {
+        if let Some((client, http)) = self
+            .config
+            .listen
+            .client
+            .as_mut()
+            .zip(self.listen_http.take())
+        {
+            *client = format!("{client},{http}");
+        }
+        self
     }
 }
 

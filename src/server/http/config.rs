@@ -16,19 +16,13 @@ pub(super) async fn show(State(app): State<App>) -> Response {
 /// Returns the settings as programs of release 0.3 read them: with `host:port` or nothing in `listen`. The result still loads as a
 /// file, and runs the same node.
 fn with_listen_addresses(settings: &Settings) -> Settings {
-    let mut config = settings.config.clone();
-    let listen = &mut config.listen;
+    let mut shown = settings.clone().into_file_form();
+    let listen = &mut shown.config.listen;
     for address in [&mut listen.client, &mut listen.peer, &mut listen.metrics] {
         // A Unix socket has no `host:port` that a program could use.
         address.take_if(|address| is_unix_socket(address));
     }
-    if let (Some(client), Some(http)) = (&mut listen.client, &settings.listen_http) {
-        *client = format!("{client},{http}");
-    }
-    Settings {
-        config,
-        ..settings.clone()
-    }
+    shown
 }
 
 fn is_unix_socket(address: &str) -> bool {
