@@ -163,7 +163,7 @@ impl RestoredMember {
                 bench.arm(None);
                 check_history(&node.host, &known).await
             };
-            if let Some(Err(what)) = attempt.run(&self.bench, start).await
+            if let Some(Err(what)) = attempt.run(&self.bench, Box::pin(start)).await
                 && !attempt.has_errors()
             {
                 return Err(format!("{name} has a working disk, but {what}"));

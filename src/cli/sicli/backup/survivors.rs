@@ -47,14 +47,14 @@ fn open(dir: &Path, place: &str) -> Result<Arc<dyn Disk>, CommandError> {
     if !root.is_dir() {
         return Err(CommandError::in_path(
             dir,
-            &"no such directory: name the `data_dir` of a node",
+            "no such directory: name the `data_dir` of a node",
         ));
     }
     let is_inside = resolve_path(Path::new(place)).is_ok_and(|place| place.starts_with(&root));
     if is_inside && !place.contains("://") {
         return Err(CommandError::in_path(
             dir,
-            &"it must not change: save to a destination outside of it",
+            "it must not change: save to a destination outside of it",
         ));
     }
     Ok(Arc::new(ReadOnlyDisk::unlocked(&root)))
