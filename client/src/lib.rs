@@ -19,8 +19,15 @@ mod client;
 
 /// The parts of the server's module of this name that a client needs.
 mod rpc {
-    pub use sisyphus_proto::generated as proto;
     pub use sisyphus_tls as tls;
+
+    /// The generated protobuf types.
+    pub mod proto {
+        pub use sisyphus_proto::{
+            generated::{authpb, etcdserverpb, mvccpb, repair, shards, v3electionpb, v3lockpb},
+            released as peer,
+        };
+    }
 
     pub mod etcd {
         pub use sisyphus_proto::{fields::*, metadata::*};
