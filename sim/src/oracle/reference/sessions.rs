@@ -66,10 +66,10 @@ impl ReferenceSessions {
         is_first
     }
 
-    /// Records a split. A new shard has the sessions of its parent.
+    /// Records a split. A new shard has the sessions of its parent, which is shard 0 again after a restore without shards.
     pub fn split(&mut self, map: &SlotMap) {
         self.is_split = true;
-        let is_new = |shard: &ShardId| ![*shard, ShardId(0)].contains(&map.parent(*shard));
+        let is_new = |shard: &ShardId| map.parent(*shard) != *shard;
         for child in map.all().iter().filter(is_new) {
             for executed in self.executed.values_mut() {
                 let of_parent = executed
