@@ -208,7 +208,7 @@ impl Directory {
         }
     }
 
-    /// Sets the URL that this node announces in further streams.
+    /// Sets the URL that this node announces. Its streams are opened again, because a peer may know no other.
     #[doc(hidden)]
     pub fn set_peer_url(&self, url: Option<Endpoint>) {
         self.shared.view.send_modify(|view| view.peer_url = url);

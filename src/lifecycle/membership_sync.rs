@@ -202,7 +202,7 @@ impl MembershipSync {
         (common.max(machine::since::MAJORITY_SUFFICES)).min(self.host.supported_version())
     }
 
-    /// Makes further streams announce the listed peer URL. If the configured one differs, either may be outdated, so they
+    /// Makes the streams announce the listed peer URL. If the configured one differs, either may be outdated, so they
     /// announce none until the node has caught up, or no leader is elected: a lagging voter may then lack the listed URL.
     async fn announce_listed_url(self, own: Member) {
         let view = self.directory.watch();

@@ -186,7 +186,7 @@ fn connect(to: NodeId, dialer: &PeerDialer, queues: &LaneQueues) -> PeerStreams 
 
 impl LaneTask {
     /// Keeps the stream open: connects to one URL of the peer after the other, sends until the stream ends, and
-    /// reconnects. A URL that the peer announces is used at once.
+    /// reconnects. A URL that the peer announces is used at once, and a new one of this node is announced at once.
     async fn run(self) {
         let mut changes = self.dialer.directory.watch();
         let mut origins = self.dialer.directory.origin();
@@ -197,16 +197,19 @@ impl LaneTask {
             urls.update(changes.borrow().urls(self.to));
             let began_us = self.dialer.clock.now_us();
             let origin = origins.borrow().stated();
+            let mut own = changes.clone();
+            let announced = own.borrow().peer_url.clone();
             let ended = select! {
                 biased;
                 () = self.is_outdated(&mut changes, &urls) => None,
                 _ = origins.wait_for(|now| now.stated() != origin) => None,
+                _ = own.wait_for(|now| now.peer_url != announced) => None,
                 ended = self.connect_and_send(urls.current(), origin) => Some(ended),
             };
             *self.queue.lock() = None;
             let lasted = Duration::from_micros(self.dialer.clock.now_us() - began_us);
             let pause = match ended {
-                // The peer has moved, or has to check another origin.
+                // Either node has moved, or the peer has to check another origin.
                 None => BACKOFF_MIN,
                 Some(reason) => {
                     let was_connected = lasted > BACKOFF_MAX + CONNECT_TIMEOUT;

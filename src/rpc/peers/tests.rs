@@ -68,6 +68,7 @@ impl Inbound for ReceivedFrames {
 
 /// A receiving node.
 struct ReceivingNode {
+    id: NodeId,
     traffic: PeerTraffic,
     received: Receiver<(NodeId, Bytes)>,
     stop: watch::Sender<bool>,
@@ -87,6 +88,7 @@ impl ReceivingNode {
         let (sender, received) = channel(1_000);
         let (stop, stopping) = watch::channel(false);
         let mut closed = stopping.clone();
+        let id = directory.watch().borrow().node;
         let traffic = PeerTraffic::default();
         let service = PeerService::service(
             directory,
@@ -104,6 +106,7 @@ impl ReceivingNode {
                 .unwrap();
         });
         ReceivingNode {
+            id,
             traffic,
             received,
             stop,
@@ -142,7 +145,7 @@ async fn send_until_received(
 ) -> NodeId {
     timeout(PATIENCE, async {
         loop {
-            outgoing.send(NodeId(2), lane, Bytes::from_static(frame));
+            outgoing.send(receiver.id, lane, Bytes::from_static(frame));
             if let Ok(received) = timeout(Duration::from_millis(5), receiver.received.recv()).await
             {
                 let (from, received) = received.unwrap();
@@ -287,19 +290,15 @@ async fn a_member_that_has_moved_is_reached_as_soon_as_it_connects() {
     let (_, former) = listen("127.0.0.1:0").await;
     let addresses = [first, former];
     let ours = directory(1, &addresses);
-    let _us = ReceivingNode::start(ours.clone(), listener);
+    let mut us = ReceivingNode::start(ours.clone(), listener);
     let outgoing = transport(&ours);
-    // The second member returns with an address that only itself knows.
+    // The second member returns with an address that only itself knows, and announces it after it has connected.
     let (listener, moved) = listen("127.0.0.1:0").await;
-    let theirs = Directory::new(
-        ClusterView {
-            peer_url: moved.to_string().parse().ok(),
-            ..view(2, &addresses)
-        },
-        Clock::system(),
-    );
+    let theirs = directory(2, &addresses);
     let mut receiver = ReceivingNode::start(theirs.clone(), listener);
-    let _back = transport(&theirs);
+    let back = transport(&theirs);
+    send_until_received(&back, Lane::Urgent, &mut us, b"no address").await;
+    theirs.set_peer_url(moved.to_string().parse().ok());
     send_until_received(&outgoing, Lane::Urgent, &mut receiver, b"found").await;
 }
 

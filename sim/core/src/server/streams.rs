@@ -11,14 +11,14 @@ use parking_lot::Mutex;
 use sisyphus::{
     cluster::{AcceptedStream, Directory, PeerRejection, RejectionKind, StatedOrigin},
     env::{Clock, Lane, Transport},
-    types::NodeId,
+    types::{Endpoint, NodeId},
 };
 
 /// The interval at which a node repeats its introduction to all peers, as production does by keeping its streams open.
 const INTRODUCTION_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The number, the data directory and the origin that the sender of a stream has stated.
-type StreamOpener = (Option<u64>, u64, Option<StatedOrigin>);
+/// The number, the data directory, the origin and the URL that the sender of a stream has stated.
+type StreamOpener = (Option<u64>, u64, Option<StatedOrigin>, Option<Endpoint>);
 
 /// The incoming streams of one process.
 pub(crate) struct AcceptedStreams {
@@ -48,11 +48,9 @@ impl AcceptedStreams {
     ) -> Result<(), PeerRejection> {
         let mut streams = self.streams.lock();
         let origin = sender.origin().borrow().stated();
-        let opener = (
-            sender.stated_ids(self.node).process,
-            sender.watch().borrow().data_dir_id,
-            origin,
-        );
+        let hello = sender.hello(self.node);
+        let process = sender.stated_ids(self.node).process;
+        let opener = (process, hello.data_dir_id, origin, hello.peer);
         if let Some((earlier, stream)) = streams.get(&from)
             && *earlier == opener
             && stream.recheck().is_ok()
