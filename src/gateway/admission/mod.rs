@@ -41,7 +41,10 @@ mod request;
 mod tests;
 mod turns;
 
-use std::{fmt, sync::Arc};
+use std::{
+    fmt,
+    sync::{Arc, atomic::AtomicU64},
+};
 
 use self::{
     account::Accounts, allowance::Allowance, load::LoadWindows, reads::LargeReads, turns::Turns,
@@ -81,6 +84,8 @@ struct AdmissionState {
     throttle: FairPool,
     /// The right to pause before such a read, while memory is short.
     pause: Semaphore,
+    /// The pause that finished reads have left to the next one.
+    owed_pause_us: AtomicU64,
     large_reads: LargeReads,
     accounts: Accounts,
     load: LoadWindows,
@@ -96,6 +101,7 @@ impl ClientAdmission {
             allowance: Allowance::default(),
             throttle: reads::throttle(),
             pause: Semaphore::new(1),
+            owed_pause_us: AtomicU64::new(0),
             large_reads: LargeReads::default(),
             accounts: Accounts::default(),
             load: LoadWindows::new(clock.now_us()),

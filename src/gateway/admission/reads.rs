@@ -29,7 +29,7 @@ const SIZES_KEPT: usize = 256;
 /// The number of reads that [begin](ClientAccount::throttle) at a time.
 const THROTTLED_MAX: usize = 8;
 
-/// The time after which such a read no longer keeps others from beginning, and the pause before each while memory is short.
+/// The time after which such a read no longer keeps others from beginning, and the pause for each large one while memory is short.
 const THROTTLE_TIME: Duration = Duration::from_millis(20);
 
 /// The sizes of recent large reads. Each has the place that the hash of its query selects, and the upper half of that hash.
@@ -69,6 +69,11 @@ pub(super) fn throttle() -> FairPool {
     FairPool::new(size, QueueKind::Throttle)
 }
 
+/// Returns the pause for a result of this size: a proportional part of [`THROTTLE_TIME`] for a small one.
+fn pause_for(bytes: usize) -> Duration {
+    THROTTLE_TIME * bytes.min(UNCOUNTED_BYTES) as u32 / UNCOUNTED_BYTES as u32
+}
+
 /// Returns the memory of a page in bytes.
 pub(crate) fn page_bytes(page: &Page) -> usize {
     kvs_bytes(&page.kvs)
@@ -96,14 +101,16 @@ pub(crate) fn is_large(bytes: usize) -> bool {
 }
 
 impl ClientAccount {
-    /// Executes a read whose result is charged only afterwards. Few of them begin at a time, and while memory is short, slowly.
-    pub async fn throttle<T>(&self, read: impl Future<Output = T>) -> T {
+    /// Executes a read whose result is charged only afterwards, and is expected to have so many bytes. Few of them begin at a time.
+    /// While memory is short, each waits for its own size, and for the [results](Self::count_throttled) before it.
+    pub async fn throttle<T>(&self, bytes: usize, read: impl Future<Output = T>) -> T {
         let node = &self.admission.0;
         let permit = node.throttle.take(&self.share, 1).await;
         if self.lacks_memory() {
             rare::probe("a large read was slowed for lack of memory");
             let _alone = node.pause.acquire().await;
-            sleep(THROTTLE_TIME).await;
+            sleep(pause_for(bytes) + Duration::from_micros(node.owed_pause_us.swap(0, Relaxed)))
+                .await;
         }
         let read = pin!(read);
         let mut read = pin!(self.work.read(read));
@@ -113,6 +120,14 @@ impl ClientAccount {
         // It may wait for a shard that others do not need.
         drop(permit);
         read.await
+    }
+
+    /// Counts a result whose size was not known to [`throttle`](Self::throttle).
+    pub fn count_throttled(&self, bytes: usize) {
+        if self.lacks_memory() {
+            let owed_us = &self.admission.0.owed_pause_us;
+            owed_us.fetch_add(pause_for(bytes).as_micros() as u64, Relaxed);
+        }
     }
 
     /// Returns the memory that all clients may still take beside large messages, in bytes.
@@ -147,7 +162,7 @@ impl AdmittedRequest {
         let wait = async {
             let memory = account.budget().clone().take(bytes).await.await;
             if account.lacks_memory() {
-                account.throttle(async {}).await;
+                account.throttle(usize::MAX, async {}).await;
             }
             *self.reserved.lock() = Some(memory);
         };

@@ -35,7 +35,8 @@ impl StreamAdmission {
         let stream = self.clone();
         Box::pin(async move {
             let account = stream.request.account();
-            let page = account.throttle(read).await?;
+            let page = account.throttle(0, read).await?;
+            account.count_throttled(page.bytes());
             stream.read_ahead.add(page.bytes());
             Ok(page)
         })
@@ -58,7 +59,7 @@ impl StreamAdmission {
     pub async fn await_room(&self) {
         let account = self.request.account();
         if account.lacks_memory() {
-            Box::pin(account.throttle(async {})).await;
+            Box::pin(account.throttle(usize::MAX, async {})).await;
         }
     }
 
