@@ -188,7 +188,8 @@ impl JsonBody {
         let Some(frame) = body.frame().await else {
             return Ok(None);
         };
-        let frame = frame.map_err(|error| Status::invalid_argument(explain(&error)))?;
+        // The body is late, cut off or refused for lack of memory. The same request may succeed later.
+        let frame = frame.map_err(|error| Status::unavailable(explain(&error)))?;
         self.body = Some(body);
         Ok(Some(frame.into_data().unwrap_or_default()))
     }
