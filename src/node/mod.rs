@@ -81,7 +81,8 @@
 //!
 //! # Left out
 //!
-//! * The repair of shard 0 while the data shards run. They and the gateway hold readers of its state, so its node starts again.
+//! * The repair of shard 0 alone. The node derives its users, its promised revisions and the order of every data shard from that
+//!   state, and all of it may be wrong. So the node starts again within its process, which discards it without a list.
 //! * Resuming a snapshot after a restart of the *receiver*. Its partial tables are in no manifest, so the transfer begins
 //!   again.
 
