@@ -13,14 +13,24 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use sisyphus::{
-    env::{Disk, DiskResult, File, Inbound, Lane, MemDisk, Transport},
+    client::ClientSecurity,
+    cluster::Directory,
+    env::{Clock, Disk, DiskResult, File, Inbound, Lane, MemDisk, Transport},
+    gateway::Gateway,
+    lifecycle::{
+        AssembledNode, Attachments, Dialer, DirectoryAccess, LocalMember, PeerPorts, Platform,
+        settings::Settings,
+    },
     node::Node,
+    rng::Rng,
     types::NodeId,
 };
 use tokio::{
     sync::mpsc::{Receiver, Sender, channel},
     time::{Instant, sleep_until},
 };
+
+use crate::server::{ClosedPorts, ProcessDirectory, plain_attachments};
 
 /// The bandwidth of a node's disk for writes, and that of its link in each direction. It is low to keep a run short.
 pub const BYTES_PER_SECOND: u64 = 5_000_000;
@@ -61,21 +71,21 @@ pub(super) type Hardware = Arc<[NodeHardware]>;
 /// A node with its disk and its link.
 #[derive(Default)]
 pub(super) struct NodeHardware {
-    node: OnceLock<Node>,
+    node: OnceLock<(Node, Gateway)>,
     writing: Arc<Bandwidth>,
     sending: Bandwidth,
     receiving: Bandwidth,
 }
 
 impl NodeHardware {
-    /// Has a node receive the frames.
-    pub fn connect(&self, node: Node) {
-        let _ = self.node.set(node);
+    /// Returns the replicas of its node, once that serves.
+    pub fn host(&self) -> Option<Node> {
+        Some(self.node.get()?.0.clone())
     }
 
-    /// Returns its disk, which is empty.
-    pub fn disk(&self) -> Arc<dyn Disk> {
-        Arc::new(Limited(MemDisk::new(), self.writing.clone()))
+    /// Returns the gateway of its node, once that serves.
+    pub fn gateway(&self) -> Option<Gateway> {
+        Some(self.node.get()?.1.clone())
     }
 
     /// Returns the bytes that it has written, sent and received since the last call.
@@ -92,14 +102,54 @@ struct LimitedTransport {
     lanes: Mutex<BTreeMap<(NodeId, u8), Sender<Bytes>>>,
 }
 
-/// Returns the transport of a node, whose packets take a `delay` beyond their bytes.
-pub(super) fn transport(from: NodeId, hardware: &Hardware, delay: Duration) -> Arc<dyn Transport> {
-    Arc::new(LimitedTransport {
-        from,
-        hardware: hardware.clone(),
-        delay,
-        lanes: Mutex::default(),
-    })
+/// The platform of a node on such hardware.
+pub(super) struct HardwarePlatform {
+    directory: ProcessDirectory,
+    transport: Arc<LimitedTransport>,
+}
+
+impl HardwarePlatform {
+    /// Creates that of a node with an empty disk, whose packets take a `delay` beyond their bytes.
+    pub fn new(from: NodeId, hardware: &Hardware, delay: Duration) -> Self {
+        let writing = hardware[from.0 as usize - 1].writing.clone();
+        HardwarePlatform {
+            directory: Arc::new(Limited(MemDisk::new(), writing)).into(),
+            transport: Arc::new(LimitedTransport {
+                from,
+                hardware: hardware.clone(),
+                delay,
+                lanes: Mutex::default(),
+            }),
+        }
+    }
+}
+
+#[async_trait]
+impl Platform for HardwarePlatform {
+    fn directory(&self) -> &dyn DirectoryAccess {
+        &self.directory
+    }
+
+    fn dialer(&self) -> Dialer {
+        Dialer {
+            security: ClientSecurity::default(),
+            clock: Clock::system(),
+            rng: Rng::new(self.transport.from.0),
+        }
+    }
+
+    fn peer_ports(&self) -> Arc<dyn PeerPorts> {
+        Arc::new(ClosedPorts)
+    }
+
+    async fn connect(&mut self, _: &LocalMember, _: &Directory) -> Attachments {
+        plain_attachments(self.transport.clone())
+    }
+
+    async fn serve(&mut self, _: &Settings, node: &mut AssembledNode) {
+        let own = &self.transport.hardware[node.host.id().0 as usize - 1];
+        let _ = own.node.set((node.host.clone(), node.gateway.clone()));
+    }
 }
 
 impl Transport for LimitedTransport {
@@ -139,7 +189,7 @@ async fn carry(
             .transfer(bytes)
             .max(to.receiving.transfer(bytes));
         sleep_until(sent).await;
-        if let Some(node) = to.node.get().cloned() {
+        if let Some(node) = to.host() {
             tokio::spawn(async move {
                 sleep_until(sent + delay).await;
                 packet

@@ -16,23 +16,22 @@ use std::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 use sisyphus::{
-    cluster::{Member, Members},
-    config::{HistoryLimit, Limits},
-    env::Clock,
+    config::{Config, HistoryLimit, InitialMember, Limits},
     gateway::Gateway,
-    machine::{Op, Txn, VERSION},
-    node::{Environment, Node, NodeConfig},
+    lifecycle::Supervisor,
+    machine::{Op, Txn},
     rng::Rng,
     types::{NodeId, ShardId},
 };
 use tokio::time::sleep;
 
-pub use self::{hardware::BYTES_PER_SECOND, kubernetes::API_SERVERS};
 use self::{
-    hardware::{Hardware, NodeHardware},
+    hardware::{Hardware, HardwarePlatform, NodeHardware},
     kubernetes::{ClientEnd, RESOURCES},
 };
 use crate::{rare, runtime};
+
+pub use self::{hardware::BYTES_PER_SECOND, kubernetes::API_SERVERS};
 
 /// The size of a value in bytes.
 pub const VALUE_BYTES: usize = 8 << 10;
@@ -127,7 +126,8 @@ pub fn write_rate_under(
     rare::begin(None, None);
     runtime.block_on(async {
         let hardware: Hardware = (0..nodes).map(|_| NodeHardware::default()).collect();
-        let (hosts, gateways) = found(&hardware, delay).await?;
+        let _nodes = found(&hardware, delay).await?;
+        let gateways = Vec::from_iter(hardware.iter().filter_map(NodeHardware::gateway));
         let context = gateways[0].context(TIMEOUT);
         let split = gateways[0].split(shards, &context).await;
         split.map_err(|error| error.to_string())?;
@@ -141,7 +141,8 @@ pub fn write_rate_under(
         } else {
             0
         };
-        for (watch, host) in (0..watches).zip(hosts.iter().cycle()) {
+        let hosts = hardware.iter().filter_map(NodeHardware::host);
+        for (watch, host) in (0..watches).zip(hosts.cycle()) {
             let reader = host.stale(ShardId(0)).map_err(|error| error.to_string())?;
             let (counts, watching) = (
                 counts.clone(),
@@ -167,11 +168,18 @@ pub fn write_rate_under(
     })
 }
 
-async fn found(hardware: &Hardware, delay: Duration) -> Result<(Vec<Node>, Vec<Gateway>), String> {
-    let founders = Members::founding((1..=hardware.len() as u64).map(|id| Member {
-        started: true,
-        supported_version: VERSION,
-        ..Member::new(NodeId(id))
+/// Starts a founder on each machine.
+async fn found(
+    hardware: &Hardware,
+    delay: Duration,
+) -> Result<Vec<Supervisor<HardwarePlatform>>, String> {
+    let members = (1..=hardware.len() as u64).map(NodeId);
+    let members = Vec::from_iter(members.map(|id| InitialMember {
+        id,
+        name: id.to_string(),
+        peer: format!("{id}:1"),
+        // Without a port for clients, the others are not asked whether they have a cluster.
+        client: format!("{id}:0"),
     }));
     let limits = Limits {
         // Small enough for flushes and compactions to take their part within the measurement.
@@ -179,34 +187,23 @@ async fn found(hardware: &Hardware, delay: Duration) -> Result<(Vec<Node>, Vec<G
         segment_bytes: 1 << 20,
         ..Limits::default()
     };
-    let mut hosts = Vec::new();
-    let mut gateways = Vec::new();
-    for (node, own) in (1..).map(NodeId).zip(hardware.iter()) {
-        let config = NodeConfig {
-            cluster: 1,
-            node,
-            name: node.to_string(),
-            data_dir_id: node.0,
-            founders: founders.clone(),
-            returns: false,
+    let alone =
+        "cluster = 'scaling'\nnode = 1\nmembers = [{ id = 1, peer = 'n1:1', client = 'n1:2' }]";
+    let defaults = Config::load(alone, Vec::new()).map_err(|error| error.to_string())?;
+    let mut nodes = Vec::new();
+    for member in &members {
+        let config = Config {
+            node: member.id,
+            members: members.clone(),
             history: HistoryLimit::Forever,
-            supported_version: VERSION,
             limits: limits.clone(),
+            ..defaults.clone()
         };
-        let environment = Environment {
-            disk: own.disk(),
-            transport: hardware::transport(node, hardware, delay),
-            clock: Clock::system(),
-            rng: Rng::new(node.0),
-            observer: None,
-        };
-        let host = Node::start(config, environment).await;
-        let host = host.map_err(|error| error.to_string())?;
-        own.connect(host.clone());
-        hosts.push(host.clone());
-        gateways.push(Gateway::new(host, Clock::system(), limits.clone()));
+        let platform = HardwarePlatform::new(member.id, hardware, delay);
+        let node = Supervisor::start(config.into(), platform).await;
+        nodes.push(node.map_err(|error| error.to_string())?);
     }
-    Ok((hosts, gateways))
+    Ok(nodes)
 }
 
 /// Runs a client, and starts it again after each failure.

@@ -146,13 +146,7 @@ impl Platform for LocalPlatform {
     }
 
     async fn connect(&mut self, local: &LocalMember, directory: &Directory) -> Attachments {
-        Attachments {
-            transport: self.sender(local.node, directory),
-            observer: None,
-            supported_version: VERSION,
-            backups: None,
-            orchestrator: None,
-        }
+        plain_attachments(self.sender(local.node, directory))
     }
 
     async fn serve(&mut self, _: &Settings, server: &mut AssembledNode) {
@@ -165,8 +159,19 @@ impl Platform for LocalPlatform {
     }
 }
 
+/// Returns the parts of a member that nobody observes, and that has neither backups nor an orchestrator.
+pub(crate) fn plain_attachments(transport: Arc<dyn Transport>) -> Attachments {
+    Attachments {
+        transport,
+        observer: None,
+        supported_version: VERSION,
+        backups: None,
+        orchestrator: None,
+    }
+}
+
 /// The ports for peers of a network without other nodes.
-struct ClosedPorts;
+pub(crate) struct ClosedPorts;
 
 #[async_trait]
 impl PeerPorts for ClosedPorts {

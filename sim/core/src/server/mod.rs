@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use sisyphus::{
-    env::{Disk, DiskResult, MemDisk},
+    env::{Disk, DiskResult},
     lifecycle::{DirectoryAccess, StartError, settings::Settings},
     rng::Rng,
     rpc::proto::etcdserverpb::MemberListResponse,
@@ -22,7 +22,7 @@ use crate::{disk::Drive, stored_state::files_of, workbench::as_process};
 
 pub(crate) use self::{
     etcd_flags::{MemberFlags, PeerList},
-    local_peers::LocalPeers,
+    local_peers::{ClosedPorts, LocalPeers, plain_attachments},
     streams::{AcceptedStreams, open_stream, open_streams},
 };
 
@@ -45,8 +45,8 @@ impl From<&Drive> for ProcessDirectory {
     }
 }
 
-impl From<Arc<MemDisk>> for ProcessDirectory {
-    fn from(disk: Arc<MemDisk>) -> Self {
+impl<D: Disk> From<Arc<D>> for ProcessDirectory {
+    fn from(disk: Arc<D>) -> Self {
         ProcessDirectory { drive: None, disk }
     }
 }
