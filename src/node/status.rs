@@ -69,9 +69,9 @@ pub struct FollowerStatus {
     pub is_reachable: bool,
     /// The number of entries in the leader's log that it has not confirmed.
     pub lag_entries: u64,
-    /// True if it has confirmed an entry to this leader. Until then its lag counts the whole log.
+    /// The last entry that it has confirmed to this leader. Until the first, its lag counts the whole log.
     #[serde(skip)]
-    pub(super) has_confirmed: bool,
+    pub(super) confirmed: Index,
     /// The number of ticks since it was last active.
     #[serde(skip)]
     pub(super) silent_ticks: u32,
@@ -84,7 +84,13 @@ impl FollowerStatus {
     /// Returns the lag in entries; `None` if the leader does not know where the member's log ends.
     #[doc(hidden)]
     pub fn known_lag(&self) -> Option<u64> {
-        (self.is_reachable && self.has_confirmed).then_some(self.lag_entries)
+        (self.is_reachable && self.confirmed > 0).then_some(self.lag_entries)
+    }
+
+    /// Returns the last entry that it has confirmed; `None` if it has all.
+    #[doc(hidden)]
+    pub fn behind_at(&self) -> Option<Index> {
+        (self.lag_entries > 0).then_some(self.confirmed)
     }
 }
 
@@ -249,34 +255,19 @@ impl StatusCell {
 impl RaftStatus {
     /// Returns the status of `raft`.
     pub(super) fn of(raft: &raft::Raft) -> Self {
-        let raft::ReplicaStatus {
-            role,
-            term,
-            leader,
-            commit,
-            applied,
-            last,
-            first,
-            recovering,
-            conflict,
-            lease_reads,
-            ..
-        } = raft.brief();
+        let brief = raft.brief();
         RaftStatus {
-            role,
-            term,
-            leader,
-            commit,
-            applied,
-            last,
-            first,
-            recovering,
-            conflict: conflict.map(|conflict| conflict.at),
-            leader_changes: 0,
-            pending: 0,
-            lease_reads,
-            is_stalled: false,
-            lacks_state: false,
+            role: brief.role,
+            term: brief.term,
+            leader: brief.leader,
+            commit: brief.commit,
+            applied: brief.applied,
+            last: brief.last,
+            first: brief.first,
+            recovering: brief.recovering,
+            conflict: brief.conflict.map(|conflict| conflict.at),
+            lease_reads: brief.lease_reads,
+            ..RaftStatus::default()
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::{
 /// The number of entries by which a member may be behind its leader, and a state machine behind its log.
 const LAG_ENTRIES_MAX: u64 = 5_000;
 
-/// The time in which a voter that answers a new leader must have confirmed an entry. Until then its lag is unknown.
+/// The time in which a voter that runs and lacks entries must have confirmed one.
 const CONFIRMATION_PATIENCE: Duration = Duration::from_secs(5);
 
 /// The remedy for a replica that is far behind.
@@ -44,7 +44,7 @@ impl HealthFacts {
         found
     }
 
-    /// Returns the finding about a voter that is far behind this leader, or may be.
+    /// Returns the finding about a voter that is far behind this leader, or that is heard and does not advance.
     fn of_follower(
         &self,
         shard: ShardId,
@@ -53,12 +53,15 @@ impl HealthFacts {
     ) -> Option<HealthFinding> {
         let (name, id) = (self.name(member), shard.0);
         let unconfirmed = self.trends.unconfirmed.get(&(shard, member));
+        let is_stuck = unconfirmed.is_some_and(|time| *time > CONFIRMATION_PATIENCE);
         let cause = match follower.known_lag() {
             Some(lag) if lag > LAG_ENTRIES_MAX => {
                 format!("{name} is {lag} entries behind in shard {id}")
             }
-            None if unconfirmed.is_some_and(|time| *time > CONFIRMATION_PATIENCE) => {
-                format!("{name} is behind in shard {id}: it has stored no entry of its leader")
+            _ if is_stuck && self.silent_for(member).is_none() => {
+                format!(
+                    "{name} is behind in shard {id}: it has stored no entry of its leader lately"
+                )
             }
             _ => return None,
         };

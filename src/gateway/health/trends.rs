@@ -26,8 +26,8 @@ pub(crate) struct Trends {
     even_voters: LastingState<usize>,
     /// The last applied entry of each shard that this node leads, while later ones wait.
     applied: BTreeMap<ShardId, LastingState<Index>>,
-    /// The followers that answer this node, and have confirmed none of its entries.
-    unconfirmed: BTreeMap<(ShardId, NodeId), LastingState<()>>,
+    /// The last entry that each follower has confirmed, while it lacks later ones.
+    unconfirmed: BTreeMap<(ShardId, NodeId), LastingState<Index>>,
     /// The number of leaders of the system group that were observed.
     leaders: u64,
     /// The times of its latest elections.
@@ -43,7 +43,7 @@ pub(super) struct TrendFacts {
     pub even_voters: Option<Duration>,
     /// The time for which each shard that this node leads has had entries, and has applied none.
     pub stuck: BTreeMap<ShardId, Duration>,
-    /// The time for which each follower has answered this node, and has confirmed none of its entries.
+    /// The time for which each follower has lacked entries, and has confirmed none.
     pub unconfirmed: BTreeMap<(ShardId, NodeId), Duration>,
     /// The number of elections of the system group within [`ELECTIONS_WINDOW`].
     pub elections: usize,
@@ -89,7 +89,7 @@ impl Trends {
         }
     }
 
-    /// Returns the time for which each follower has answered, without telling where its log ends.
+    /// Returns the time for which each follower has been behind without progress.
     fn observe_followers(
         &mut self,
         replicas: &[ShardStatus],
@@ -100,13 +100,9 @@ impl Trends {
         for replica in replicas {
             for (member, follower) in &replica.followers {
                 let key = (replica.shard, *member);
-                let holds = follower.is_reachable && follower.known_lag().is_none();
                 let mut state = earlier.remove(&key).unwrap_or_default();
-                times.extend(
-                    state
-                        .observe(holds.then_some(()), now)
-                        .map(|time| (key, time)),
-                );
+                let time = state.observe(follower.behind_at(), now);
+                times.extend(time.map(|time| (key, time)));
                 self.unconfirmed.insert(key, state);
             }
         }

@@ -32,13 +32,11 @@ pub(super) fn publish(group: &RaftGroup, board: &StatusCell) {
             // A standby acknowledges its entries long after it has applied them.
             let is_standby =
                 membership.is_standby(id) && peer.active && peer.state == PeerState::Replicate;
-            let received = if is_standby {
-                peer.next - 1
-            } else {
-                peer.matched
+            follower.confirmed = match is_standby {
+                true => peer.next - 1,
+                false => peer.matched,
             };
-            follower.has_confirmed = received > 0;
-            follower.lag_entries = last.index.saturating_sub(received);
+            follower.lag_entries = last.index.saturating_sub(follower.confirmed);
         }
     }
 }
