@@ -2,7 +2,7 @@
 //! (`members`), reports its progress to the system group, and hands over to the leader that the place names.
 //!
 //! All of this goes through the replica of the system group on the same node, and acts on its applied state. So a leader whose node
-//! is cut off from the system group hands the shard to another voter.
+//! is cut off from the system group, or does not apply its entries, hands the shard to another voter.
 
 mod members;
 mod order_check;
@@ -65,7 +65,9 @@ pub(super) struct DataDuties {
     report: Option<(oneshot::Receiver<LeaderResult>, u32)>,
     /// The number of ticks for which this replica has led without an attempt to hand over.
     led_ticks: usize,
-    /// The number of times that it has given the shard up since this node last knew a leader of the system group.
+    /// The number of ticks for which this node has been unable to apply entries of the system group.
+    stalled_ticks: u64,
+    /// The number of times that it has given the shard up since this node last followed the system group.
     vain_handovers: u32,
     /// The receiver of its attempts to hand over for balance, and their number.
     handovers: (NodeId, u32),
@@ -100,6 +102,7 @@ impl DataDuties {
             roster,
             report: None,
             led_ticks: 0,
+            stalled_ticks: 0,
             vain_handovers: 0,
             handovers: (NodeId(0), 0),
             yielded: 0,
@@ -146,7 +149,13 @@ impl DataDuties {
     /// Performs the duties that are due, if this replica leads a part of the keyspace.
     pub fn tick(&mut self, group: &mut RaftGroup) {
         self.follow_epoch(group);
-        if self.system.status.leaderless_since_us().is_none() {
+        let is_stalled = self.system.status.read().is_stalled;
+        self.stalled_ticks = if is_stalled {
+            self.stalled_ticks + 1
+        } else {
+            0
+        };
+        if !is_stalled && self.system.status.leaderless_since_us().is_none() {
             self.vain_handovers = 0;
         }
         let Some(proposed) = self.sequencer.proposed() else {
@@ -213,7 +222,7 @@ impl DataDuties {
         let doublings = self.vain_handovers.saturating_sub(PROMPT_HANDOVERS);
         let has_led_long = self.led_ticks as u64 >= ticks << doublings.min(DOUBLINGS_MAX);
         let has_timed_out = self.sequencer.take_timeout() && doublings == 0;
-        has_timed_out || lacks_leader && has_led_long
+        has_timed_out || (lacks_leader || self.stalled_ticks >= ticks) && has_led_long
     }
 
     /// Tells the system group what it needs to know of the applied state.
