@@ -6,6 +6,7 @@
 //!
 //! * The successor has durably written entries of the batch for which this disk needs several times as long.
 //! * After a transfer, neither of the two nodes begins another one for a while. This pause doubles each time.
+//! * A transfer that fails is repeated during the same write, to the next best voter.
 
 use std::collections::BTreeMap;
 
@@ -49,6 +50,8 @@ pub(crate) struct DiskWatch {
     /// The number of ticks after which each voter had durably written entries of that batch, which it received
     /// before this disk did.
     others: BTreeMap<NodeId, u32>,
+    /// True once a transfer was attempted during this write.
+    has_tried: bool,
     /// The number of ticks until leadership may be transferred again.
     pause_left: u32,
     /// The duration of the next pause in ticks.
@@ -71,6 +74,7 @@ impl DiskWatch {
             writing_ticks: 0,
             queued_ticks: 0,
             others: BTreeMap::new(),
+            has_tried: false,
             pause_left: 0,
             pause: election_ticks.saturating_mul(PAUSE_TIMEOUTS),
             calm_ticks: 0,
@@ -85,6 +89,7 @@ impl DiskWatch {
         self.is_writing = true;
         self.queued_ticks = std::mem::take(&mut self.writing_ticks);
         self.others.clear();
+        self.has_tried = false;
         self.began_us = now_us;
     }
 
@@ -144,7 +149,7 @@ impl DiskWatch {
         let stalls = self.writing_ticks >= self.election_ticks.saturating_mul(STALL_TIMEOUTS);
         let (voter, ticks) = self.others.iter().min_by_key(|(_, ticks)| **ticks)?;
         let is_faster = ticks.saturating_mul(FASTER) <= self.writing_ticks;
-        (stalls && is_faster && self.pause_left == 0).then_some(*voter)
+        (stalls && is_faster && (self.pause_left == 0 || self.has_tried)).then_some(*voter)
     }
 
     /// Returns a warning if the election timeout is extended considerably, at most once a minute.
@@ -191,7 +196,10 @@ impl DiskWatch {
         if let Some(to) = self.successor(ahead)
             && group.raft.transfer_leadership(Some(to)).is_ok()
         {
-            self.transferred();
+            self.others.remove(&to);
+            if !std::mem::replace(&mut self.has_tried, true) {
+                self.transferred();
+            }
             tracing::warn!(
                 "{shard}: the disk has stalled; transferring leadership to {to}, whose disk is faster"
             );
