@@ -86,6 +86,8 @@ pub mod since {
     pub const UNLIMITED_DELETIONS: u32 = 6;
     /// Eight times as many leases can exist.
     pub const MANY_LEASES: u32 = 6;
+    /// A leader checks that its links pass large packets.
+    pub const LINK_CHECKS: u32 = 6;
 }
 
 /// Returns the newest cluster version that these members permit.

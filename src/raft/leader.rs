@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::lease::Lease;
+use super::link_check::LinkCheck;
 use super::log::weight;
 use super::progress::Progress;
 use super::reads::{PendingRead, ReadQueue};
@@ -39,6 +40,8 @@ pub(super) struct Leader {
     pub lease: Lease,
     /// The observation of the outstanding entries.
     pub watch: ProgressWatch,
+    /// The check of its links.
+    pub links: LinkCheck,
 }
 
 impl Leader {
@@ -62,6 +65,7 @@ impl Leader {
             reads: ReadQueue::default(),
             lease: Lease::default(),
             watch: ProgressWatch::default(),
+            links: LinkCheck::default(),
         };
         leader.append(shared, Payload::Noop);
         leader
@@ -114,7 +118,7 @@ impl Leader {
             }
         }
         let reached = self.quorum_index(shared);
-        if self.watch.has_stalled(shared, &self.peers, reached) {
+        if self.watch.has_stalled(shared, &self.peers, reached) || self.links.has_failed(shared) {
             return shared.step_down();
         }
         self.tick_transfer(shared)

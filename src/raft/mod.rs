@@ -44,7 +44,7 @@
 //!   the same term and a smaller index.
 //!
 //! A leader that a quorum has not answered for an election timeout steps down: it may have been replaced, and
-//! clients should not wait for it. So does one whose entries reach no quorum (`stall.rs`). Replicas with a lower
+//! clients should not wait for it. So does one whose entries reach no quorum (`stall.rs`, `link_check.rs`). Replicas with a lower
 //! priority have a longer, but bounded, election timeout.
 //!
 //! **Replication** (§5.3, `leader.rs`, `sending.rs`, `progress.rs`, `follower.rs`). The leader appends to its
@@ -221,6 +221,7 @@ mod inflight;
 mod leader;
 mod leap;
 mod lease;
+mod link_check;
 mod log;
 mod membership;
 mod message;

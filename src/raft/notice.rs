@@ -6,6 +6,7 @@
 //! | `Inquiry`, `Report` | a replica learns of voters that it has forgotten | `forgotten.rs` |
 //! | `Fetch`, `Entries` | a replica gets the log of one that does not manage to lead | `fetch.rs` |
 //! | `Busy` | a leader tells a slow follower from a broken link | `stall.rs` |
+//! | `Probe`, `Echo` | a leader learns that its links lose large packets | `link_check.rs` |
 //!
 //! [`Body`](super::Body) is released and cannot grow, so notices travel beside it. Release 0.4 drops them, and a replica that gets
 //! no answer waits as that release does. Only a replica with a roll call sends any.
@@ -58,6 +59,10 @@ pub enum NoticeBody {
     },
     /// The sender receives entries, but its disk or its state machine holds them up.
     Busy,
+    /// A request for an echo. Its frame is padded to several packets.
+    Probe,
+    /// The answer, which is as large.
+    Echo,
 }
 
 /// The state of a replica, as it tells others.
@@ -167,6 +172,8 @@ impl Raft {
                 last,
             } => self.adopt(from, term, (prev, entries), last),
             NoticeBody::Busy => self.excuse(from),
+            NoticeBody::Probe => self.shared.notify(from, NoticeBody::Echo),
+            NoticeBody::Echo => self.probe_answered(from),
         }
     }
 

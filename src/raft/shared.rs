@@ -51,6 +51,8 @@ pub(super) struct SharedState {
     pub finding: Option<LossFinding>,
     /// The occasions on which this replica has led without progress.
     pub stalls: Stalls,
+    /// True if it checks its links as a leader.
+    pub checks_links: bool,
     /// The ticks since this replica last had a leader.
     pub leaderless_ticks: u64,
     /// The ticks since the role began, a message from the leader arrived, or a vote was granted.
@@ -122,6 +124,7 @@ impl SharedState {
             contradiction_ticks: None,
             finding: None,
             stalls: Stalls::default(),
+            checks_links: false,
             leaderless_ticks: 0,
             elapsed: 0,
             now_us,

@@ -70,12 +70,6 @@ impl Stalls {
             self.recent = self.recent.saturating_sub(1);
         }
     }
-
-    fn record(&mut self, election_ticks: u32) {
-        self.age = 0;
-        self.recent = (self.recent + 1).min(STALLS_MAX);
-        self.pause_left = (PAUSE_TIMEOUTS * u64::from(election_ticks)) << (self.recent - 1);
-    }
 }
 
 impl ProgressWatch {
@@ -108,7 +102,7 @@ impl ProgressWatch {
         let has_stalled = (shared.membership()).has_quorum(|id| !self.excused.contains(&id));
         self.restart(reached);
         if has_stalled {
-            shared.stalls.record(shared.election_timeout.ticks());
+            shared.record_stall();
         }
         has_stalled
     }
@@ -126,11 +120,24 @@ fn patience(shared: &SharedState, reached: Index) -> u64 {
     let outstanding = log.bytes_between(reached, Index::MAX);
     let append = outstanding.min(shared.config.append_bytes_max as u64);
     let bytes = append.max(log.bytes_between(reached, reached + 1));
-    let timeouts = PATIENCE_TIMEOUTS + bytes / BYTES_PER_TIMEOUT;
-    (timeouts * u64::from(shared.election_timeout.ticks())) << shared.stalls.recent
+    shared.stall_patience(bytes)
 }
 
 impl SharedState {
+    /// Returns the ticks that a message of so many bytes may take to reach a quorum.
+    pub fn stall_patience(&self, bytes: u64) -> u64 {
+        let timeouts = PATIENCE_TIMEOUTS + bytes / BYTES_PER_TIMEOUT;
+        (timeouts * u64::from(self.election_timeout.ticks())) << self.stalls.recent
+    }
+
+    /// Records that this replica steps down because of a stall.
+    pub fn record_stall(&mut self) {
+        let (stalls, ticks) = (&mut self.stalls, self.election_timeout.ticks());
+        stalls.age = 0;
+        stalls.recent = (stalls.recent + 1).min(STALLS_MAX);
+        stalls.pause_left = (PAUSE_TIMEOUTS * u64::from(ticks)) << (stalls.recent - 1);
+    }
+
     /// Returns the priority that this replica reports to its leader.
     pub fn priority(&self) -> u8 {
         match self.stalls.recent {

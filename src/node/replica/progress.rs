@@ -65,7 +65,7 @@ impl ProgressReports {
         let was_pausing = std::mem::replace(&mut self.is_pausing, group.raft.is_pausing());
         if self.is_pausing && !was_pausing {
             tracing::warn!(
-                "{}: stepping down, because the followers answer heartbeats and receive no entries: check the MTU and the \
+                "{}: stepping down, because the followers answer heartbeats, and larger messages are lost: check the MTU and the \
                  bandwidth of this node's link",
                 group.outbox.shard
             );

@@ -8,6 +8,8 @@
 //!           2 u8 | after                                                                       a fetch
 //!           3 u8 | last | length varint | protobuf Append                                      entries
 //!           4 u8                                                                               busy
+//!           5 u8 | length varint | padding                                                     a probe
+//!           6 u8 | length varint | padding                                                     an echo
 //! loss      0 u8: nothing · 1 u8, position: up to there · 2 u8: unknown · 3 u8: recorded
 //! position  term varint | index varint
 //! ```
@@ -30,6 +32,9 @@ use crate::{
 
 /// The first byte.
 const NOTICE: u8 = 3;
+
+/// The padding of a probe and of its echo, in bytes. It fills whole packets of an Ethernet.
+const PADDING_BYTES: usize = 4 << 10;
 
 type Decoded<T> = std::result::Result<T, DecodeError>;
 
@@ -94,6 +99,10 @@ fn put_body(out: &mut Vec<u8>, body: &NoticeBody) {
             put_bytes(out, &append_out(*prev, entries, 0).encode_to_vec());
         }
         NoticeBody::Busy => out.push(4),
+        NoticeBody::Probe | NoticeBody::Echo => {
+            out.push(if *body == NoticeBody::Probe { 5 } else { 6 });
+            put_bytes(out, &[0; PADDING_BYTES]);
+        }
     }
 }
 
@@ -121,6 +130,8 @@ fn body(input: &mut Decoder, term: Term) -> Decoded<NoticeBody> {
             }
         }
         4 => NoticeBody::Busy,
+        5 => input.bytes("padding").map(|_| NoticeBody::Probe)?,
+        6 => input.bytes("padding").map(|_| NoticeBody::Echo)?,
         _ => return Err(input.error("a known kind of notice")),
     })
 }
@@ -219,7 +230,12 @@ mod tests {
         let mut bodies = Vec::from(losses.map(report));
         bodies.push(NoticeBody::Inquiry { id: 5 });
         bodies.push(NoticeBody::Fetch { after: at(0, 0) });
-        bodies.extend([entries, NoticeBody::Busy]);
+        bodies.extend([
+            entries,
+            NoticeBody::Busy,
+            NoticeBody::Probe,
+            NoticeBody::Echo,
+        ]);
         bodies
     }
 
