@@ -97,6 +97,7 @@ use sisyphus::{
 use sisyphus_sim_core::oracle::OracleResult;
 pub use sisyphus_sim_core::oracle::{Violation, ablation::switch_off};
 
+pub(crate) use self::api::REQUEST_LINE;
 pub use self::{reference::ReferenceStore, set::OracleSet};
 
 /// An oracle that checks every event of every node.

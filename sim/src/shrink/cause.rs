@@ -54,7 +54,7 @@ fn canonical_oracle(violation: &Violation) -> &'static str {
 
 /// The method of the call with which a message begins.
 fn method(what: &str) -> Option<String> {
-    let (name, _) = what.strip_prefix('`')?.split_once('(')?;
+    let (name, _) = what.strip_prefix('`')?.split_once('`')?;
     name.chars()
         .all(char::is_alphabetic)
         .then(|| name.to_owned())
@@ -101,9 +101,9 @@ mod tests {
 
     #[test]
     fn a_wrong_response_to_another_method_is_another_failure() {
-        let base = cause("API", "`Range({limit: 1})` on n1: wrong");
-        assert_eq!(base, cause("API", "`Range({})` on n2: key \"a\""));
-        assert_ne!(base, cause("API", "`Status({})` on n1: wrong"));
+        let base = cause("API", "`Range` on n1: wrong");
+        assert_eq!(base, cause("API", "`Range` on n2: key \"a\""));
+        assert_ne!(base, cause("API", "`Status` on n1: wrong"));
     }
 
     #[test]

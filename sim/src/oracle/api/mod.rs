@@ -27,6 +27,7 @@ mod reads;
 mod requests;
 mod responses;
 mod retention;
+mod watch_faults;
 mod watches;
 mod window;
 
@@ -58,6 +59,9 @@ use self::{
     window::{CallWindow, Logins, WindowStart},
 };
 use super::reference::ReferenceStore;
+
+/// The beginning of the last line of a violation that concerns a call.
+pub(crate) const REQUEST_LINE: &str = "request:  ";
 
 /// The oracles with all calls of a run.
 pub(super) struct ApiOracles {
@@ -425,9 +429,9 @@ impl CallRecord {
             credential,
             ..
         } = &self.facts;
-        Violation::new(
-            violation.oracle,
-            format!("`{request}`{credential} on {node}: {}", violation.what),
-        )
+        let (method, what) = (request.method(), violation.what);
+        // A request may fill a screen, so the first line has only its method.
+        let what = format!("`{method}` on {node}: {what}\n{REQUEST_LINE}{request}{credential}");
+        Violation::new(violation.oracle, what)
     }
 }

@@ -8,23 +8,25 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use sisyphus::{
     machine::{Access, AuthError, KeyRange, RangeEnd},
-    rpc::etcd::TOO_MANY_REQUESTS,
-    rpc::proto::{
-        etcdserverpb::{self as pb, watch_request::RequestUnion},
-        mvccpb,
+    rpc::{
+        etcd::TOO_MANY_REQUESTS,
+        proto::{
+            etcdserverpb::{self as pb, watch_request::RequestUnion},
+            mvccpb,
+        },
     },
     types::{Index, Revision},
 };
 use sisyphus_sim_core::{
-    api::ApiResponse,
     api::small_memory_budget,
     oracle::{OracleResult, Violation},
-    trace::{describe_api_message, describe_difference},
+    trace::describe_api_message,
 };
 
 use super::{
     encoding::{HeaderBase, key_value},
     requests::{key_range, natural},
+    watch_faults::{describe_event, describe_fault},
     window::{CallWindow, Logins, WindowStart},
 };
 use crate::oracle::reference::ReferenceStore;
@@ -113,14 +115,11 @@ impl WatchStream {
             _ if found.events.is_empty() => self.progress(opened.reference, plain),
             _ => self.events(opened, found, plain),
         };
-        let checked = expected.and_then(|expected| {
-            ensure(expected == *found, || describe_difference(found, &expected))
-        });
+        let checked = expected
+            .and_then(|expected| ensure(expected == *found, || describe_fault(found, &expected)));
         checked.map_err(|what| {
-            Violation::new(
-                "WAT",
-                format!("{}: {what}", ApiResponse::Watch(found.clone())),
-            )
+            let response = describe_api_message(found);
+            Violation::new("WAT", format!("{what}\nfound:    {response}"))
         })
     }
 
@@ -311,9 +310,9 @@ impl WatchStream {
         {
             let missing = watch.expected(reference, revision);
             ensure(missing.is_empty(), || {
+                let event = describe_event(&missing[0]);
                 format!(
-                    "it overtakes the event {}",
-                    describe_api_message(&missing[0])
+                    "{event} is missing, although a response reports progress up to revision {revision}"
                 )
             })?;
             ensure(watch.next <= revision + 1, || {
@@ -337,7 +336,12 @@ impl WatchStream {
             .ok_or("there is no such watch")?;
         ensure(
             watch.next >= reference.at(watch.created).compacted(),
-            || "its start was compacted".to_owned(),
+            || {
+                format!(
+                    "a watch gets events from revision {} on, although that was compacted before",
+                    watch.next
+                )
+            },
         )?;
         let reached = reference.last_index_at(revision - 1) + 1;
         let is_permitted =
@@ -386,8 +390,7 @@ impl WatchStream {
         });
         let request = request
             .map(|(request, _)| format!("the response to {}", describe_api_message(request)));
-        request.or(event
-            .map(|(id, event)| format!("the event {} of watch {id}", describe_api_message(&event))))
+        request.or(event.map(|(id, event)| format!("{} for watch {id}", describe_event(&event))))
     }
 }
 

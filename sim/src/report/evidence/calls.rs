@@ -1,26 +1,43 @@
-//! The call of the whole API, or the Redis command, with which the message of a violation begins.
+//! The call of the whole API, or the Redis command, that the message of a violation names.
 
-use super::{FailedRun, KeyEvent, history::response};
-use crate::report::{operations::ClientOperation, trace_event::readable};
+use super::{FailedRun, KeyEvent, history::response, nodes, sentence};
+use crate::{
+    oracle::REQUEST_LINE,
+    report::{operations::ClientOperation, trace_event::readable},
+};
 
 /// Returns the latest operation before the violation that its message names.
 pub(super) fn wrong_call(run: &FailedRun<'_>) -> Option<KeyEvent> {
     let violated_us = run.events.get(run.violation_at)?.us;
     let headline = readable(run.message.lines().next()?);
     let earlier = run.operations.iter().filter(|op| op.from <= violated_us);
-    let named = earlier.filter(|op| is_api_call(&headline, op) || is_redis_command(&headline, op));
+    let named =
+        earlier.filter(|op| is_api_call(run.message, op) || is_redis_command(&headline, op));
     let op = named.max_by_key(|op| op.from)?;
     let us = op.to.unwrap_or(violated_us).min(violated_us);
     Some(response(op, us, true, "the call with the wrong result"))
 }
 
-/// Returns true if the headline begins with the request and the node of an operation: `` `Put(…)` on n1: ``.
-fn is_api_call(headline: &str, op: &ClientOperation) -> bool {
-    let quoted = headline.strip_prefix('`').and_then(|it| it.split_once('`'));
-    let Some(((request, rest), (_, node))) = quoted.zip(op.call.rsplit_once(" at ")) else {
+/// WAT: the call, and the last compaction that its node has applied.
+pub(super) fn wrong_watch(run: &FailedRun<'_>) -> Vec<KeyEvent> {
+    let node = nodes(run.message).first().copied();
+    let compaction = run.last(run.violation_at, |event| {
+        event.name == "applied" && event.node() == node && event.text().contains("compact before")
+    });
+    let compaction = compaction.map(|at| run.context(at, sentence(&run.events[at], "applied")));
+    wrong_call(run).into_iter().chain(compaction).collect()
+}
+
+/// Returns true if the message names the node of an operation first, and ends with its request.
+fn is_api_call(message: &str, op: &ClientOperation) -> bool {
+    let request = message
+        .lines()
+        .last()
+        .and_then(|it| it.strip_prefix(REQUEST_LINE));
+    let Some((request, (_, node))) = request.zip(op.call.rsplit_once(" at ")) else {
         return false;
     };
-    op.call.starts_with(request) && rest.contains(&format!(" on {node}:"))
+    op.call.starts_with(&readable(request)) && nodes(message).first() == nodes(node).first()
 }
 
 /// Returns true if the headline begins with the client and the number of an operation.

@@ -88,6 +88,7 @@ pub(super) fn key_events(run: &FailedRun<'_>) -> Vec<KeyEvent> {
         "PAN" => files::unreadable(run),
         "DUR" => history::lost_write(run),
         "LIVE" => protocol::no_progress(run),
+        "WAT" => calls::wrong_watch(run),
         _ => Vec::new(),
     };
     if found.is_empty() {

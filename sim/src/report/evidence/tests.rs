@@ -350,7 +350,11 @@ fn a_wrong_result_of_the_api_or_of_redis_is_shown_at_its_call() {
         violation(40),
     ];
     for (oracle, message, lane) in [
-        ("API", "`Range({limit: 1})` on n1: wrong response", "c111"),
+        (
+            "API",
+            "`Range` on n1: wrong response\nrequest:  Range({limit: 1})",
+            "c111",
+        ),
         (
             "CMD",
             "c113, operation 4: the reply nil is impossible",
@@ -359,6 +363,31 @@ fn a_wrong_result_of_the_api_or_of_redis_is_shown_at_its_call() {
     ] {
         assert_eq!(found_at(oracle, message, &events, 3), [of(40, lane, true)]);
     }
+}
+
+#[test]
+fn a_wrong_watch_is_shown_with_its_request_and_the_last_compaction_of_its_node() {
+    let compacted = |us, node| {
+        event(
+            us,
+            node,
+            "applied",
+            json!({ "text": "9@1: compact before revision 15" }),
+        )
+    };
+    let call = json!({ "op": null, "operation": 4, "text": "Watch({}) at n1" });
+    let events = [
+        trace_event::event(10, EventSource::Client(111), "invoked", call),
+        compacted(20, 1),
+        compacted(30, 2),
+        violation(40),
+    ];
+    let message =
+        "`Watch` on n1: the deletion of \"m02\" at revision 15 is missing\nrequest:  Watch({})";
+    assert_eq!(
+        found_at("WAT", message, &events, 3),
+        [of(20, "n1", false), of(40, "c111", true)]
+    );
 }
 
 #[test]
