@@ -229,6 +229,9 @@ pub(super) fn fault(what: &Value) -> (String, String) {
         "relocate" => format!("{who}: restarts with another address"),
         "impostor" => format!("{who}: crashes; something else answers at its address"),
         "forgery" => format!("{who}: foreign clients send forged messages"),
+        "pause" if what["slice_ms"].is_u64() => {
+            format!("{who}: the process runs only every {} ms", what["slice_ms"])
+        }
         "pause" => format!("{who}: the process is paused, without noticing it"),
         "partition" => partition(&what["cut"]),
         "links" => {

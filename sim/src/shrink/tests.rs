@@ -300,6 +300,7 @@ fn a_fault_of_the_last_node_does_not_keep_the_others() {
     let mut whole = plan_with_everything();
     whole.faults[0].what = FaultKind::Pause {
         who: FaultTarget::Nodes(vec![NodeId(7)]),
+        slice_ms: 0,
     };
     let runner = |plan: &Plan| {
         let pauses = |fault: &Fault| match fault.what.who() {

@@ -98,7 +98,7 @@ fn shorter(plan: &Plan) -> Plan {
     let ends = plan.faults.iter().map(|fault| {
         let lasts = match fault.until {
             Until::After { ms } => ms,
-            Until::Healed => 0,
+            Until::Healed | Until::Never => 0,
         };
         start_ms(fault) + lasts
     });

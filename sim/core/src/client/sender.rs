@@ -56,10 +56,10 @@ impl RequestSender {
         }
     }
 
-    /// A sender whose timeout is long enough for a healthy cluster.
+    /// A sender whose timeout is long enough for a cluster whose majority is healthy.
     pub fn patient(plan: &Plan) -> Self {
         let usual = RequestSender::new(plan);
-        let timeout = usual.timeout.max(HEALTHY_TIMEOUT);
+        let timeout = usual.timeout.max(HEALTHY_TIMEOUT) + Duration::from_millis(plan.delay_ms());
         RequestSender { timeout, ..usual }
     }
 

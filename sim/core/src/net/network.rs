@@ -231,7 +231,7 @@ impl NetworkInner {
         }
         let first = state.in_flight.keys().next().map(|(due, _)| *due);
         let mut earliest: Option<u64> = None;
-        let arrivals = state.arrivals(self.seed.get(), from, to, now);
+        let arrivals = state.arrivals(self.seed.get(), (from, to), bytes.len(), now);
         if arrivals.len() > 0
             && let Some((hold, delay_us)) = state.draw_hold(self.seed.get(), from, to)
         {
@@ -323,8 +323,8 @@ impl NetworkState {
     fn arrivals(
         &mut self,
         seed: u64,
-        from: NodeId,
-        to: NodeId,
+        (from, to): (NodeId, NodeId),
+        bytes: usize,
         now: u64,
     ) -> impl ExactSizeIterator<Item = (u64, Option<Rng>)> + use<> {
         let base = self.base;
@@ -343,7 +343,8 @@ impl NetworkState {
             }
             *due = (now + delay).next_multiple_of(GRAIN_US);
         }
-        let arrive = match lost || link.cuts > 0 {
+        let is_too_large = model.frame_bytes_max.is_some_and(|most| bytes > most);
+        let arrive = match lost || is_too_large || link.cuts > 0 {
             true => 0,
             false => copies,
         };

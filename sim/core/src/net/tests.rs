@@ -24,6 +24,7 @@ const GOOD: LinkModel = LinkModel {
     detour_us_max: 0,
     late_us_max: 0,
     corrupt_ppm: 0,
+    frame_bytes_max: None,
     hold: None,
 };
 
@@ -318,5 +319,25 @@ fn the_faults_of_a_link_lose_and_delay_the_messages_of_clients() {
         net.cut(B, A);
         let delay = net.client_delay(B, A, &mut rng);
         assert_eq!(delay, Some(Duration::ZERO), "not every client is cut off");
+    });
+}
+
+#[test]
+fn a_link_with_a_limit_loses_large_frames_alone() {
+    run(async {
+        let frame_bytes_max = Some(frame(1).len());
+        let net = network(
+            1,
+            LinkModel {
+                frame_bytes_max,
+                ..GOOD
+            },
+        );
+        let (a, _) = join(&net, A);
+        let (_b, mailbox) = join(&net, B);
+        a.send(B, Lane::Bulk, [frame(1), frame(1)].concat().into());
+        a.send(B, Lane::Bulk, frame(2));
+        pass(20).await;
+        assert_eq!(mailbox.numbers(), [2]);
     });
 }

@@ -181,6 +181,7 @@ impl fmt::Display for Until {
         match self {
             Until::After { ms } => write!(f, ", for {ms} ms"),
             Until::Healed => write!(f, ", until the liveness phase"),
+            Until::Never => write!(f, ", also in the liveness phase"),
         }
     }
 }

@@ -96,4 +96,6 @@ pub enum Until {
     },
     /// The end of the fault phase.
     Healed,
+    /// Not before the other nodes have served all requests. If the cluster cannot do without its nodes, it ends with the fault phase.
+    Never,
 }

@@ -5,7 +5,7 @@ use sisyphus::config::Limits;
 
 use super::{
     Corruption, Cut, Direction, DisasterRemedy, DiskModel, FaultTarget, FileKind, LinkModel,
-    RestorePlan, SetStep, StoreFaults,
+    RestorePlan, SetStep, StoreFaults, is_default,
 };
 
 /// A kind of fault with its parameters. The field `who` names the nodes that it strikes.
@@ -46,6 +46,9 @@ pub enum FaultKind {
     Pause {
         /// The nodes.
         who: FaultTarget,
+        /// Lets them run for a moment after each such time in milliseconds, as on a slow CPU; 0 for never.
+        #[serde(default, skip_serializing_if = "is_default")]
+        slice_ms: u64,
     },
     /// Links between peers lose all frames.
     Partition {
@@ -307,7 +310,7 @@ impl FaultKind {
             | FaultKind::Relocate { who }
             | FaultKind::Impostor { who }
             | FaultKind::Forgery { who }
-            | FaultKind::Pause { who }
+            | FaultKind::Pause { who, .. }
             | FaultKind::Links { who, .. }
             | FaultKind::Disks { who, .. }
             | FaultKind::Failing { who, .. }

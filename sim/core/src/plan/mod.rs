@@ -74,6 +74,9 @@ pub use node_event::NodeEvent;
 pub use ranges::{FieldRange, check_ranges};
 pub use script::{ScheduledOp, Script};
 
+/// The most messages and syncs in a row that a request needs: a transaction over shards takes four rounds through leaders.
+const STEPS_PER_REQUEST: u64 = 16;
+
 /// The version of the format. Other versions are rejected.
 pub const VERSION: u32 = 1;
 
@@ -292,6 +295,18 @@ impl Plan {
     /// Returns the election timeout, in milliseconds.
     pub fn election_ms(&self) -> u64 {
         self.limits.tick_ms * u64::from(self.limits.election_ticks)
+    }
+
+    /// Returns the time that the faults which never end may add to a request, in milliseconds.
+    pub fn delay_ms(&self) -> u64 {
+        let lasting = self.faults.iter().filter(|it| it.until == Until::Never);
+        let step_ms = lasting.map(|fault| match &fault.what {
+            FaultKind::Links { link, .. } => link.delay_us_max / 1_000,
+            FaultKind::Disks { disk, .. } => disk.sync_us_max / 1_000,
+            FaultKind::Pause { slice_ms, .. } => *slice_ms,
+            _ => 0,
+        });
+        STEPS_PER_REQUEST.saturating_mul(step_ms.max().unwrap_or(0))
     }
 
     /// Adds a fault that refers to the system group.

@@ -50,6 +50,9 @@ pub struct LinkModel {
     /// The share of frames with flipped bits, in millionths.
     #[serde(default)]
     pub corrupt_ppm: u32,
+    /// The size of the largest frame that is not lost, in bytes, as with a wrong MTU; `None` for no limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub frame_bytes_max: Option<usize>,
     /// The frames that wait for an event. Only the link of a fault holds frames back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold: Option<Hold>,

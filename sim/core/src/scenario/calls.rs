@@ -23,9 +23,6 @@ use crate::{
 /// The travel times of the final calls.
 const LAST_WAY: Stream = Stream::new("last way");
 
-/// The deadline of a final call, in milliseconds.
-const TIMEOUT_MS: u64 = 500;
-
 /// The time within which a final watch has reached its node.
 const WATCH_START: Duration = Duration::from_millis(10);
 
@@ -118,7 +115,7 @@ impl World {
             let request = ApiRequest::Watch(pb::WatchRequest {
                 request_union: Some(RequestUnion::CreateRequest(create)),
             });
-            let (world, watch) = (self.clone(), last_operation(request));
+            let (world, watch) = (self.clone(), last_operation(request, self.patience()));
             let way = draw(self.seed.get(), LAST_WAY.of(node), 0);
             // The oracles judge the responses.
             madsim::task::spawn(async move { drop(world.call(node, &watch, None, way).await) });
@@ -172,15 +169,17 @@ impl World {
         request: ApiRequest,
     ) -> Result<ApiResponse, Status> {
         let way = draw(self.seed.get(), LAST_WAY, self.now_us());
-        self.call(node, &last_operation(request), None, way).await
+        self.call(node, &last_operation(request, self.patience()), None, way)
+            .await
     }
 }
 
 /// Returns a final call of the administrator. A stream stays open until it is checked.
-fn last_operation(request: ApiRequest) -> ApiOperation {
+fn last_operation(request: ApiRequest, patience: Duration) -> ApiOperation {
+    let patience_ms = patience.as_millis() as u64;
     let (timeout_ms, cancel_ms) = match request.is_stream() {
         true => (None, 0),
-        false => (Some(TIMEOUT_MS), 2 * TIMEOUT_MS),
+        false => (Some(patience_ms), 2 * patience_ms),
     };
     ApiOperation {
         credential: Credential::Certificate(ROOT.to_owned()),

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 use sisyphus::{
     gateway::{
         Gateway,
-        health::{FindingKind, HealthReport, MemberAnswer, ProcessFacts},
+        health::{FindingKind, HealthReport, MemberAnswer, ProcessFacts, Severity},
     },
     types::{NodeId, ShardId},
 };
@@ -17,6 +17,9 @@ use crate::{
 
 /// The least time for which a report may search for a leader.
 const SEARCH_TIME: Duration = Duration::from_secs(2);
+
+/// The time for which a voter may store nothing before that is a finding, in microseconds.
+const LAG_PATIENCE_US: u64 = 5_000_000;
 
 /// The faults of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -78,6 +81,23 @@ impl World {
             reports.push(report);
         }
         check_merged(reports, expected)
+    }
+
+    /// Checks that one of the nodes in `slots` soon reports a warning, or worse.
+    pub(super) async fn await_warning(&self, slots: &[NodeId], outage: &str) -> OracleResult {
+        let deadline = self.deadline() + LAG_PATIENCE_US;
+        loop {
+            for slot in slots {
+                let report = self.health_of(self.node_in_slot(*slot)).await;
+                if report.is_some_and(|it| it.severity > Severity::Ok) {
+                    return Ok(());
+                }
+            }
+            let what = format!(
+                "while {outage}, one more failure would stop the cluster, and it is reported as healthy"
+            );
+            self.pause_owed(deadline, what).await?;
+        }
     }
 
     /// Checks that `node` soon names the command that recovers a shard whose majority is dead.

@@ -44,7 +44,7 @@ impl World {
     async fn heal_and_check(self: Arc<Self>) -> OracleResult {
         let left_out = self.leave_out();
         self.end_buggify();
-        self.heal();
+        self.heal(left_out.as_ref().map_or(&[], LeftOut::faults));
         let healed_us = self.now_us();
         if self.plan.beyond {
             return self.check_read_values().await;
@@ -52,6 +52,7 @@ impl World {
         self.restart_removed();
         self.check_service(left_out.as_ref()).await?;
         if let Some(left_out) = left_out {
+            Box::pin(self.check_core(&left_out)).await?;
             self.let_in(&left_out);
             self.check_service(None).await?;
         }

@@ -38,9 +38,6 @@ use crate::{
 /// The choice of the link or the shard.
 const OUTAGE: Stream = Stream::new("outage");
 
-/// The time that a node has for one request.
-pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
-
 /// The time for which an outage lasts before the first request, in election timeouts.
 const SETTLING_TIMEOUTS: u64 = 4;
 
@@ -404,7 +401,7 @@ impl World {
     {
         let deadline = self.deadline();
         loop {
-            let error = match self.ask_gateway(node, REQUEST_TIMEOUT, &request).await {
+            let error = match self.ask_gateway(node, self.patience(), &request).await {
                 Some(Ok(())) => return Ok(()),
                 Some(Err(error @ GatewayError::Refused(Refusal::NoSpace))) => {
                     self.end_alarm(node).await;
@@ -426,7 +423,9 @@ impl World {
 
     /// Returns several such keys with a prefix.
     pub(super) fn keys_in<const N: usize>(&self, shard: ShardId, prefix: &str) -> [Bytes; N] {
-        let map = self.final_map();
+        // A split into fewer shards may have ended since the caller chose this one.
+        let map = Some(self.final_map()).filter(|map| map.all().contains(shard));
+        let map = map.unwrap_or_else(|| SlotMap::new(self.plan.shards));
         let keys = (0_u64..).map(|number| Bytes::from(format!("{prefix}{number}")));
         let mut keys = keys.filter(|key| map.shard_of(key) == shard);
         std::array::from_fn(|_| keys.next().expect("every shard has slots"))

@@ -1,13 +1,17 @@
 //! Healing of a quorum alone: in some runs a minority stays away or disturbs the others. The cluster must serve
 //! all the same (Raft §2: "fully functional as long as any majority of the servers are operational and can
 //! communicate").
+//!
+//! The minority is that of the plan's faults without an end, if the cluster can do without it. Otherwise it is drawn.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use sisyphus::types::NodeId;
 
 use crate::{
     draw::{Stream, draw},
+    oracle::OracleResult,
+    plan::FaultKind,
     world::World,
 };
 
@@ -15,8 +19,10 @@ use crate::{
 const LEFT_OUT: Stream = Stream::new("left out");
 
 /// The behaviour of a minority that is left out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Absence {
+    /// It keeps the faults with these indices.
+    Lasting(Vec<usize>),
     /// Its processes do not run.
     Down,
     /// No frame passes between it and the others.
@@ -33,9 +39,45 @@ pub(super) struct LeftOut {
     nodes: BTreeSet<NodeId>,
 }
 
+impl LeftOut {
+    /// Returns the indices of the faults that stay.
+    pub fn faults(&self) -> &[usize] {
+        match &self.absence {
+            Absence::Lasting(faults) => faults,
+            _ => &[],
+        }
+    }
+}
+
 impl World {
-    /// Draws a minority to leave out, in half of the runs whose cluster tolerates that. Returns `None` in the others.
+    /// Chooses a minority to leave out. Returns `None` if all nodes are healed.
     pub(super) fn leave_out(&self) -> Option<LeftOut> {
+        self.lasting_minority().or_else(|| self.draw_minority())
+    }
+
+    /// Returns the nodes of the faults without an end, as far as the cluster can do without them.
+    fn lasting_minority(&self) -> Option<LeftOut> {
+        let all = BTreeSet::from_iter(self.node_ids());
+        let mut nodes = BTreeSet::new();
+        let mut faults = Vec::new();
+        for (fault, struck) in self.lasting_faults() {
+            let with_these = &nodes | &BTreeSet::from_iter(struck);
+            if with_these.is_subset(&all)
+                && 2 * with_these.len() < all.len()
+                && self.shards_can_do_without(&with_these)
+            {
+                nodes = with_these;
+                faults.push(fault);
+            }
+        }
+        let is_tolerated = !self.plan.beyond && self.may_leave_out_minority(&all);
+        let is_left_out = is_tolerated && !faults.is_empty();
+        let absence = Absence::Lasting(faults);
+        is_left_out.then_some(LeftOut { absence, nodes })
+    }
+
+    /// Draws a minority, in half of the runs whose cluster tolerates that.
+    fn draw_minority(&self) -> Option<LeftOut> {
         let mut rng = draw(self.plan.seed, LEFT_OUT, 0);
         let nodes: BTreeSet<NodeId> = self.node_ids().into_iter().collect();
         let most = (nodes.len() as u64).saturating_sub(1) / 2;
@@ -62,7 +104,7 @@ impl World {
         }
         let absences = [Absence::Down, Absence::CutOff, Absence::Deaf, Absence::Mute];
         let left_out = LeftOut {
-            absence: *rng.pick(&absences),
+            absence: rng.pick(&absences).clone(),
             nodes: left_out,
         };
         match left_out.absence {
@@ -72,9 +114,33 @@ impl World {
         Some(left_out)
     }
 
+    /// Checks that each other node writes to all shards, lists and watches. If the minority certainly stores nothing, and the
+    /// cluster cannot lose another node, its health must show that.
+    pub(super) async fn check_core(self: &Arc<Self>, left_out: &LeftOut) -> OracleResult {
+        let names = Vec::from_iter(left_out.nodes.iter().map(NodeId::to_string)).join(" and ");
+        let outage = format!("the faults of {names} last");
+        self.tell("outage", || outage.clone());
+        let slots = self.slots_without(Some(left_out));
+        for slot in &slots {
+            self.check_all_keys(self.node_in_slot(*slot), &outage)
+                .await?;
+        }
+        let hangs =
+            |index: &usize| matches!(self.plan.faults[*index].what, FaultKind::Stuck { .. });
+        let stores_nothing = left_out.faults().iter().all(hangs);
+        if stores_nothing && slots.len() == left_out.nodes.len() + 1 {
+            self.await_warning(&slots, &outage).await?;
+        }
+        if !left_out.faults().is_empty() {
+            self.saw("a majority served beside a fault that never ended");
+        }
+        Ok(())
+    }
+
     /// Brings a minority back that was left out.
     pub(super) fn let_in(&self, left_out: &LeftOut) {
-        match left_out.absence {
+        match &left_out.absence {
+            Absence::Lasting(faults) => faults.iter().for_each(|fault| self.end_fault(*fault)),
             Absence::Down => left_out.nodes.iter().for_each(|node| self.release(*node)),
             _ => (self.cut_links(left_out).iter()).for_each(|(from, to)| self.net.mend(*from, *to)),
         }

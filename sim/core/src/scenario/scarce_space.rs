@@ -10,7 +10,6 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
-use super::outages::REQUEST_TIMEOUT;
 use crate::{
     oracle::{OracleResult, Violation},
     world::World,
@@ -65,7 +64,7 @@ impl World {
                 }
             };
             // It is refused if too few nodes would remain.
-            self.ask_gateway(*node, REQUEST_TIMEOUT, drain(true)).await;
+            self.ask_gateway(*node, self.patience(), drain(true)).await;
             sleep(NOTICE).await;
             if let Some((shard, node)) = self.replicas_on(&full).difference(&before).next() {
                 return Err(Violation::new(
@@ -108,7 +107,7 @@ impl World {
             let write = |gateway: Gateway, context: RequestContext| async move {
                 gateway.transact(txn, &context).await
             };
-            match self.ask_gateway(node, REQUEST_TIMEOUT, write).await {
+            match self.ask_gateway(node, self.patience(), write).await {
                 Some(Ok(_)) => return Ok(true),
                 Some(Err(GatewayError::NoSpace | GatewayError::Refused(Refusal::NoSpace))) => {
                     return Ok(false);

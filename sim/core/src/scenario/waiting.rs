@@ -10,7 +10,15 @@ use crate::{
 /// The interval between two polls.
 pub(super) const POLL: Duration = Duration::from_millis(20);
 
+/// The time that a healthy cluster has for one request, in milliseconds.
+const REQUEST_MS: u64 = 500;
+
 impl World {
+    /// Returns the time that the healed cluster has for one request.
+    pub(super) fn patience(&self) -> Duration {
+        Duration::from_millis(REQUEST_MS + self.plan.delay_ms())
+    }
+
     /// Returns the time by which the healed cluster must have done what is asked now, in microseconds.
     pub(crate) fn deadline(&self) -> u64 {
         self.now_us() + self.plan.liveness_ms * 1_000

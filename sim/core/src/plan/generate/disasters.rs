@@ -140,7 +140,7 @@ impl DisasterGenerator<'_> {
         let who = FaultTarget::Struck;
         let what = match self.rng.chance(0.6) {
             true => FaultKind::PowerLoss { who },
-            false => FaultKind::Pause { who },
+            false => FaultKind::Pause { who, slice_ms: 0 },
         };
         let until = self.after(20, 1_500);
         self.plan.add_fault(when, what, until);

@@ -17,7 +17,7 @@ impl FaultGenerator {
             FaultClass::Relocate => FaultKind::Relocate { who },
             FaultClass::Impostor => FaultKind::Impostor { who },
             FaultClass::Forgery => FaultKind::Forgery { who },
-            FaultClass::Pause => FaultKind::Pause { who },
+            FaultClass::Pause => FaultKind::Pause { who, slice_ms: 0 },
             FaultClass::Split => FaultKind::Partition {
                 cut: Cut::Split { side: who },
             },
@@ -166,6 +166,7 @@ impl FaultGenerator {
             detour_us_max: 0,
             late_us_max: 0,
             corrupt_ppm: log_uniform(rng, 500, 500_000) as u32,
+            frame_bytes_max: None,
             hold: None,
         }
     }
@@ -211,6 +212,7 @@ impl FaultGenerator {
             detour_us_max: log_uniform(rng, 2_000, 500_000),
             late_us_max,
             corrupt_ppm: 0,
+            frame_bytes_max: None,
             hold,
         }
     }

@@ -60,6 +60,8 @@ pub enum Feature {
     WrongValues,
     /// A link, a node or the majority of a shard stays away from the healed cluster.
     Outages,
+    /// A minority stays slow or impaired while the others are judged.
+    LastingFaults,
     /// The healed cluster is idle for hours.
     IdleHours,
     /// Servers have etcd's flags or are pods, and operators edit lists of members.
@@ -70,7 +72,7 @@ pub enum Feature {
 
 impl Feature {
     /// The features with their names.
-    const ALL: [(&'static str, Feature); 30] = [
+    const ALL: [(&'static str, Feature); 31] = [
         ("minorities", Feature::Minorities),
         ("late-copies", Feature::LateCopies),
         ("held-messages", Feature::HeldMessages),
@@ -101,6 +103,7 @@ impl Feature {
         ("first-nodes", Feature::FirstNodes),
         ("wrong-values", Feature::WrongValues),
         ("outages", Feature::Outages),
+        ("lasting-faults", Feature::LastingFaults),
     ];
 
     /// Returns true if plans may have the feature.

@@ -100,7 +100,7 @@ impl FaultGenerator {
         match self.rng.below(8) {
             0 => FaultKind::Crash { who },
             1 => FaultKind::PowerLoss { who },
-            2 => FaultKind::Pause { who },
+            2 => FaultKind::Pause { who, slice_ms: 0 },
             3 => FaultKind::Partition {
                 cut: Cut::Mute { side: who },
             },

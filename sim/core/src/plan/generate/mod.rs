@@ -8,7 +8,7 @@
 //! * [`faults`]: triggers, targets and durations; [`effects`]: the parameters of each kind; [`leader_churn`]:
 //!   successive losses of the leader; [`held_messages`]: frames that wait for an event;
 //!   [`api`]: the clients of the whole API; [`shards`]: the split and the placement; [`disasters`]: backups, restores and the loss of the cluster;
-//!   [`one_node`]: faults of one node's data and identity; [`quiet_phase`]: outages, idle hours and finales;
+//!   [`one_node`]: faults of one node's data and identity; [`quiet_phase`]: outages, idle hours and finales; [`lasting`]: faults that never end;
 //!   [`deployments`], [`stateful_sets`]: the way of deployment, and its operator; [`features`]: switches.
 
 mod api;
@@ -18,6 +18,7 @@ mod effects;
 mod faults;
 mod features;
 mod held_messages;
+mod lasting;
 mod leader_churn;
 mod one_node;
 mod quiet_phase;
@@ -238,6 +239,7 @@ pub(super) fn plan(seed: u64) -> Plan {
     shards::add_operators(&mut plan, part(73));
     api::add_alarm(&mut plan, &mut part(94));
     quiet_phase::choose(&mut plan, &mut part(93));
+    lasting::add_fault(&mut plan, &mut part(97));
     let is_temporary = |fault: &Fault| is_temporary(&fault.what);
     plan.late_founder = nodes >= 3
         && !has_pods
@@ -388,6 +390,7 @@ fn link(rng: &mut Rng) -> LinkModel {
         detour_us_max: 0,
         late_us_max: 0,
         corrupt_ppm: 0,
+        frame_bytes_max: None,
         hold: None,
     }
 }

@@ -56,7 +56,7 @@ impl World {
     pub(in crate::world) fn begin_calm(&self, length: Option<Duration>) {
         let end_us = length.map_or(u64::MAX, |length| self.now_us() + length.as_micros() as u64);
         self.nemesis.state.lock().calm_until_us = end_us;
-        self.end_faults();
+        self.end_faults(&[]);
     }
 
     /// Returns true during a calm.

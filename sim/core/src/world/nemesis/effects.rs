@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use sisyphus::types::NodeId;
+use tokio::time::sleep;
 
 use super::{ActiveFault, Task};
 use crate::{
@@ -33,7 +34,7 @@ impl World {
                 self.hold_down(nodes[0]);
                 self.impersonate(nodes[0]);
             }
-            FaultKind::Pause { .. } => each(&|node| self.pause(node)),
+            FaultKind::Pause { slice_ms: 0, .. } => each(&|node| self.pause(node)),
             FaultKind::Partition { cut } => self.cut(index, cut, nodes),
             FaultKind::Links { link, way, .. } => {
                 for (from, to) in self.links_of(nodes, *way) {
@@ -95,6 +96,7 @@ impl World {
             | FaultKind::ForeignCluster { .. }
             | FaultKind::RivalCluster
             | FaultKind::UpdateMember { .. }
+            | FaultKind::Pause { .. }
             | FaultKind::Burst { .. } => self.nemesis.schedule(Task::Begin(index), self.now_us()),
             FaultKind::Clock {
                 offset_ms,
@@ -118,6 +120,11 @@ impl World {
         let world = self.clone();
         match &self.plan.faults[index].what {
             FaultKind::Grow => drop(madsim::task::spawn(world.grow())),
+            FaultKind::Pause { slice_ms, .. } => {
+                drop(madsim::task::spawn(
+                    world.slow_down(index, nodes, *slice_ms),
+                ));
+            }
             FaultKind::Shrink { .. } => drop(madsim::task::spawn(world.shrink(nodes[0]))),
             FaultKind::Lead { .. } => {
                 drop(madsim::task::spawn(world.transfer_leadership(nodes[0])));
@@ -164,6 +171,16 @@ impl World {
                 operations,
             } => self.burst(*clients, *operations),
             _ => unreachable!("all other faults take effect at once"),
+        }
+    }
+
+    /// Lets processes run for a millisecond after each slice, until the fault ends.
+    async fn slow_down(self: Arc<Self>, index: usize, nodes: Vec<NodeId>, slice_ms: u64) {
+        while self.is_active(index) {
+            nodes.iter().for_each(|node| self.pause(*node));
+            sleep(Duration::from_millis(slice_ms)).await;
+            nodes.iter().for_each(|node| self.resume(*node));
+            sleep(Duration::from_millis(1)).await;
         }
     }
 

@@ -272,7 +272,7 @@ impl World {
     }
 
     /// Ends a fault, if it is in force.
-    fn end_fault(&self, index: usize) {
+    pub(crate) fn end_fault(&self, index: usize) {
         let Some(active) = self.nemesis.state.lock().active.remove(&index) else {
             return;
         };
@@ -297,24 +297,39 @@ impl World {
         self.nemesis.state.lock().is_healed
     }
 
-    /// Ends all faults, and injects no more.
-    pub(crate) fn heal(&self) {
+    /// Returns the faults in force that have no end, by their indices, with their nodes.
+    pub(crate) fn lasting_faults(&self) -> Vec<(usize, Vec<NodeId>)> {
+        let state = self.nemesis.state.lock();
+        let active = state
+            .active
+            .iter()
+            .map(|(index, it)| (*index, it.nodes.clone()));
+        active
+            .filter(|(index, _)| self.plan.faults[*index].until == Until::Never)
+            .collect()
+    }
+
+    /// Ends all faults but the `lasting` ones, and injects no more.
+    pub(crate) fn heal(&self, lasting: &[usize]) {
         self.disarm_triggers();
         let mut state = self.nemesis.state.lock();
         state.is_healed = true;
         let is_kept = |task: &Task| {
             use Task::{Begin, End, Flap, Inject};
-            !matches!(task, Inject(_) | End(_) | Flap(_) | Begin(_))
+            match task {
+                Flap(fault) | Begin(fault) => lasting.contains(fault),
+                _ => !matches!(task, Inject(_) | End(_)),
+            }
         };
         state.agenda.retain(|(_, task)| is_kept(task));
         drop(state);
-        self.end_faults();
+        self.end_faults(lasting);
     }
 
-    /// Ends the faults that are in force.
-    fn end_faults(&self) {
+    /// Ends the faults that are in force, except for the `lasting` ones.
+    fn end_faults(&self, lasting: &[usize]) {
         let active = Vec::from_iter(self.nemesis.state.lock().active.keys().copied());
-        for fault in active {
+        for fault in active.into_iter().filter(|it| !lasting.contains(it)) {
             self.end_fault(fault);
         }
         self.net.release_held();

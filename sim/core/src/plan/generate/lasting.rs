@@ -1,0 +1,94 @@
+//! The generation of faults that never end, and that kill no process. A minority has them while the others must serve.
+
+use sisyphus::{rng::Rng, types::NodeId};
+
+use super::Feature;
+use crate::{
+    draw::log_uniform,
+    plan::{
+        Direction, DiskModel, Fault, FaultKind, FaultTarget, FileKind, LinkModel, Plan, Trigger,
+        Until,
+    },
+};
+
+/// The share of runs with such a fault, among those with faults and at least three nodes.
+const LASTING: f64 = 0.3;
+
+/// The number of requests in a row for which a cluster with a slow node gets more time.
+const SLOW_REQUESTS: u64 = 10;
+
+/// The number of election timeouts in which leaders find that their links lose large frames, also if two such nodes lead in turn.
+const LINK_CHECK_TIMEOUTS: u64 = 500;
+
+/// Adds one fault to its share of the plans.
+pub(super) fn add_fault(plan: &mut Plan, rng: &mut Rng) {
+    let is_possible = plan.nodes >= 3 && !plan.beyond && !plan.faults.is_empty();
+    if !is_possible || !rng.chance(LASTING) || !Feature::LastingFaults.is_enabled() {
+        return;
+    }
+    let who = match rng.below(4) {
+        0 => FaultTarget::Nodes(vec![NodeId(rng.between(1, plan.nodes))]),
+        1 if plan.nodes >= 5 && plan.shards == 1 => FaultTarget::LeaderAnd(1),
+        _ => FaultTarget::Leader,
+    };
+    let what = kind(plan, who, rng);
+    if !plan.deployment.permits(&what) {
+        return;
+    }
+    if matches!(&what, FaultKind::Links { link, .. } if link.frame_bytes_max.is_some()) {
+        plan.liveness_ms += LINK_CHECK_TIMEOUTS * plan.election_ms();
+    }
+    let ms = rng.between(plan.safety_ms / 2, plan.safety_ms);
+    plan.faults.push(Fault {
+        shard: rng.below(plan.shards.into()) as u32,
+        ..Fault::new(Trigger::At { ms }, what, Until::Never)
+    });
+    plan.liveness_ms += SLOW_REQUESTS * plan.delay_ms();
+}
+
+fn kind(plan: &Plan, who: FaultTarget, rng: &mut Rng) -> FaultKind {
+    let way = *rng.pick(&[Direction::Both, Direction::In, Direction::Out]);
+    let slow_ms = log_uniform(rng, 10, 2 * plan.election_ms());
+    match rng.below(6) {
+        0 => {
+            let link = LinkModel {
+                frame_bytes_max: Some(log_uniform(rng, 64, 2_048) as usize),
+                ..plan.link
+            };
+            FaultKind::Links { who, link, way }
+        }
+        1 => {
+            let link = LinkModel {
+                delay_us_min: slow_ms * 900,
+                delay_us_max: slow_ms * 1_000,
+                ..plan.link
+            };
+            FaultKind::Links { who, link, way }
+        }
+        2 => {
+            let disk = DiskModel {
+                sync_us_min: slow_ms * 500,
+                sync_us_max: slow_ms * 1_000,
+                ..plan.disk
+            };
+            FaultKind::Disks { who, disk }
+        }
+        3 => FaultKind::Pause {
+            who,
+            slice_ms: slow_ms,
+        },
+        4 => FaultKind::Stuck {
+            who,
+            syncs_only: rng.chance(0.5),
+        },
+        _ => FaultKind::Failing {
+            who,
+            failed_sync_ppm: 0,
+            keeps_dirty: false,
+            failed_write_ppm: 0,
+            failed_read_ppm: 0,
+            files: FileKind::Any,
+            room_bytes: Some(log_uniform(rng, 1, 16 << 10)),
+        },
+    }
+}
