@@ -69,15 +69,9 @@ pub(super) fn describe_skipped(skipped: &[RangeInclusive<Index>]) -> String {
 }
 
 fn describe(recovery: &Recovery, confirmed: bool) -> String {
-    let Recovery {
-        shard,
-        node,
-        last,
-        applied,
-        others,
-    } = recovery;
-    let shard = shard.0;
-    let others: Vec<String> = others.iter().map(ToString::to_string).collect();
+    let Recovery { node, last, .. } = recovery;
+    let shard = recovery.shard.0;
+    let others: Vec<String> = recovery.others.iter().map(ToString::to_string).collect();
     let others = if others.is_empty() {
         "none".to_owned()
     } else {
@@ -104,7 +98,7 @@ fn describe(recovery: &Recovery, confirmed: bool) -> String {
          The change is recorded in the file RECOVERED in the data directory.",
         last.index,
         last.term,
-        applied + 1,
+        recovery.applied + 1,
         last.index,
     )
 }
