@@ -1,6 +1,6 @@
 //! The scenarios by which `cargo sim run` selects seeds.
 
-use crate::plan::{Deployment, Fault, FaultKind, Finale, Plan};
+use crate::plan::{Deployment, Fault, FaultKind, Finale, Plan, Until};
 
 /// A part that only some seeds have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -26,6 +26,8 @@ pub(super) enum Scenario {
     Disagreement,
     /// One node's data or identity is at fault.
     OneNode,
+    /// A fault of a minority lasts while the others must serve.
+    Lasting,
     /// The side run converts directories of release 0.1.
     Migration,
     /// It adopts directories of etcd's restore.
@@ -55,6 +57,7 @@ impl Scenario {
             Scenario::Diverged => plan.finale == Some(Finale::Divergence),
             Scenario::Rot => matches!(plan.finale, Some(Finale::Rot(_))),
             Scenario::Disagreement => plan.finale == Some(Finale::Disagreement),
+            Scenario::Lasting => has_fault(|fault| fault.until == Until::Never),
             Scenario::OneNode => has_fault(|fault| {
                 use FaultKind::*;
                 matches!(
