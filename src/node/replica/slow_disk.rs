@@ -6,6 +6,7 @@
 //!
 //! * The successor has durably written entries of the batch for which this disk needs several times as long.
 //! * After a transfer, neither of the two nodes begins another one for a while. This pause doubles each time.
+//!   A write that hangs ends it.
 //! * A transfer that fails is repeated during the same write, to the next best voter.
 
 use std::collections::BTreeMap;
@@ -149,7 +150,8 @@ impl DiskWatch {
         let stalls = self.writing_ticks >= self.election_ticks.saturating_mul(STALL_TIMEOUTS);
         let (voter, ticks) = self.others.iter().min_by_key(|(_, ticks)| **ticks)?;
         let is_faster = ticks.saturating_mul(FASTER) <= self.writing_ticks;
-        (stalls && is_faster && (self.pause_left == 0 || self.has_tried)).then_some(*voter)
+        let is_permitted = self.pause_left == 0 || self.has_tried || self.hangs();
+        (stalls && is_faster && is_permitted).then_some(*voter)
     }
 
     /// Returns a warning if the election timeout is extended considerably, at most once a minute.
@@ -244,14 +246,17 @@ mod tests {
     #[test]
     fn a_transfer_is_followed_by_a_pause_that_doubles_and_shrinks_again() {
         let mut disk = DiskWatch::new(6);
-        let mut waits = Vec::new();
-        for _ in 0..8 {
-            waits.extend(write(&mut disk, u32::MAX, Some(1)));
-        }
         let first = 6 * PAUSE_TIMEOUTS;
-        // One tick of each pause passes between two writes.
-        assert_eq!(waits[..4], [12, first - 1, 2 * first - 1, 4 * first - 1]);
-        assert_eq!(waits[7], PAUSE_GROWTH_MAX * first - 1, "bounded");
+        let hang = 6 * HANG_TIMEOUTS;
+        assert_eq!(write(&mut disk, hang, Some(1)), Some(12));
+        assert_eq!(write(&mut disk, hang, Some(1)), None, "it pauses");
+        assert_eq!(disk.pause, 2 * first);
+        disk.transferred();
+        disk.tick();
+        for _ in 0..8 {
+            assert_eq!(write(&mut disk, u32::MAX, Some(1)), Some(hang), "it hangs");
+        }
+        assert_eq!(disk.pause, PAUSE_GROWTH_MAX * first, "bounded");
         (0..200 * first).for_each(|_| disk.tick());
         assert_eq!(disk.pause, first);
     }

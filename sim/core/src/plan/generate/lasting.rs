@@ -20,6 +20,9 @@ const SLOW_REQUESTS: u64 = 10;
 /// The number of election timeouts in which leaders find that their links lose large frames, also if two such nodes lead in turn.
 const LINK_CHECK_TIMEOUTS: u64 = 500;
 
+/// The number of election timeouts in which a leader finds that its disk hangs, and has tried all successors.
+const HANG_TIMEOUTS: u64 = 60;
+
 /// Adds one fault to its share of the plans.
 pub(super) fn add_fault(plan: &mut Plan, rng: &mut Rng) {
     let is_possible = plan.nodes >= 3 && !plan.beyond && !plan.faults.is_empty();
@@ -35,9 +38,12 @@ pub(super) fn add_fault(plan: &mut Plan, rng: &mut Rng) {
     if !plan.deployment.permits(&what) {
         return;
     }
-    if matches!(&what, FaultKind::Links { link, .. } if link.frame_bytes_max.is_some()) {
-        plan.liveness_ms += LINK_CHECK_TIMEOUTS * plan.election_ms();
-    }
+    let detection_timeouts = match &what {
+        FaultKind::Links { link, .. } if link.frame_bytes_max.is_some() => LINK_CHECK_TIMEOUTS,
+        FaultKind::Stuck { .. } => HANG_TIMEOUTS,
+        _ => 0,
+    };
+    plan.liveness_ms += detection_timeouts * plan.election_ms();
     let ms = rng.between(plan.safety_ms / 2, plan.safety_ms);
     plan.faults.push(Fault {
         shard: rng.below(plan.shards.into()) as u32,
