@@ -25,6 +25,9 @@ const COMPACTION_INTERVAL_MS: u64 = 1_000;
 /// The time between two attempts to raise the cluster version, in milliseconds.
 const VERSION_INTERVAL_MS: u64 = 500;
 
+/// The longest wait for the version of a member that replicates, in milliseconds. Then it counts like one that has not started.
+const ANNOUNCEMENT_MS_MAX: u64 = 30_000;
+
 /// The beginning of the year 2020, in milliseconds since 1970.
 const REVISION_EPOCH_MS: u64 = 1_577_836_800_000;
 /// The revisions that a restore skips for each millisecond since then.
@@ -43,6 +46,8 @@ pub(in crate::replica) struct Upkeep {
     next_compaction_ms: u64,
     /// The time at which the cluster version or the first revision may be proposed again, in milliseconds.
     next_version_ms: u64,
+    /// The time for which the cluster version has waited for a member, in milliseconds.
+    awaited_ms: u64,
     /// True until the applied state is known not to be sealed.
     may_be_sealed: bool,
 }
@@ -63,6 +68,7 @@ impl Upkeep {
             compaction_interval_ms,
             next_compaction_ms: compaction_interval_ms.map_or(0, after),
             next_version_ms: 0,
+            awaited_ms: 0,
             may_be_sealed: true,
         }
     }
@@ -103,7 +109,11 @@ impl Upkeep {
             return;
         }
         let supported = permitted_version(&self.roster.borrow().members);
-        if supported > proposer.cluster_version() && !self.awaits_announcement(group) {
+        if supported <= proposer.cluster_version() {
+            self.awaited_ms = 0;
+        } else if self.awaits_announcement(group) && self.awaited_ms < ANNOUNCEMENT_MS_MAX {
+            self.awaited_ms += group.limits.tick_ms;
+        } else {
             self.next_version_ms = now_ms + VERSION_INTERVAL_MS;
             proposer.propose(
                 group,
