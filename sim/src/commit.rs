@@ -38,6 +38,11 @@ pub(crate) fn short_of(root: &Path) -> String {
     git(root, &["rev-parse", "--short", "HEAD"]).unwrap_or_default()
 }
 
+/// Returns the day of a commit, such as `2026-12-31`; empty without git.
+pub(crate) fn day_of(root: &Path, commit: &str) -> String {
+    git(root, &["log", "-1", "--format=%cs", commit]).unwrap_or_default()
+}
+
 /// Runs git in a directory, and returns its trimmed output. Errors: the command, and the message of git.
 pub(crate) fn git(root: impl AsRef<Path>, arguments: &[&str]) -> Result<String, String> {
     let told = |error: &dyn std::fmt::Display| format!("git {}: {error}", arguments.join(" "));

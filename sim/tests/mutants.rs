@@ -66,6 +66,7 @@ cargo() {
             first_seed: 1,
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
             resume: false,
+            oldest: None,
             pool_size: None,
             ablation: false,
             witnesses: WitnessMode::Check,

@@ -63,6 +63,10 @@ pub struct MutantArgs {
     /// Skip mutants that already have a result for the current commit.
     #[arg(long)]
     resume: bool,
+    /// Test only so many mutants, those with the oldest results.
+    #[arg(long, value_name = "N")]
+    oldest: Option<usize>,
+
     /// Also determine which oracle and which kinds of faults are needed to find each mutant.
     #[arg(long)]
     ablation: bool,
@@ -142,6 +146,7 @@ impl MutantArgs {
             updates_repository: self.dir.is_none(),
             mutants: self.dir.unwrap_or_else(|| usual.mutants.clone()),
             resume: self.resume,
+            oldest: self.oldest,
             pool_size: self.together,
             hunts: self.hunts,
             ablation: self.ablation,
@@ -201,6 +206,7 @@ impl PlantingArgs {
             build: Build::Fast,
             root,
             resume: false,
+            oldest: None,
             pool_size: None,
             witnesses,
             only: self.only,

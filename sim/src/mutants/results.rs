@@ -30,6 +30,9 @@ pub struct MutantResult {
     pub class: Class,
     /// The tested commit; a trailing `+` marks uncommitted changes.
     pub commit: String,
+    /// The day of that commit, such as `2026-12-31`; empty if it is unknown.
+    #[serde(default)]
+    pub day: String,
     /// The hunts: (number of seeds, true if the mutant was found).
     pub hunts: Vec<(u64, bool)>,
     /// The first failing run.
@@ -105,6 +108,7 @@ impl MutantResult {
             title: mutant.title.clone(),
             class: mutant.class,
             commit: commit.to_owned(),
+            day: String::new(),
             hunts: Vec::new(),
             first_find: None,
             oracles: BTreeMap::new(),
@@ -178,6 +182,14 @@ impl Results {
         self.0.insert(result.id.clone(), result);
     }
 
+    /// Returns the ids of so many of these mutants whose results are the oldest. Those without a result come first.
+    pub fn oldest(&self, mutants: &[Mutant], count: usize) -> Vec<String> {
+        let mut ids = Vec::from_iter(mutants.iter().map(|mutant| mutant.id.clone()));
+        ids.sort_by_key(|id| self.0.get(id).map(|result| &result.day));
+        ids.truncate(count);
+        ids
+    }
+
     /// Saves the results, each in a line.
     pub fn save(&self, path: &Path) -> Result<(), String> {
         let lines = self.0.iter().map(|(id, result)| {
@@ -206,11 +218,29 @@ mod tests {
         assert!(Results::load(dir.path()).is_err(), "it cannot be read");
     }
 
+    fn mutant(id: &str) -> Mutant {
+        let text = format!(
+            "id='{id}'\ntitle=''\nclass='easy'\nsource=''\nstory=''\noracles=[]\n\
+                    [[replace]]\nfile='f'\nfind='x'\nreplace='y'"
+        );
+        Mutant::parse(id, &text).unwrap()
+    }
+
     fn empty_result() -> MutantResult {
-        let text = "id='a'\ntitle=''\nclass='easy'\nsource=''\nstory=''\noracles=[]\n\
-                    [[replace]]\nfile='f'\nfind='x'\nreplace='y'";
-        let mutant = Mutant::parse("a", text).unwrap();
-        MutantResult::new(&mutant, "abc")
+        MutantResult::new(&mutant("a"), "abc")
+    }
+
+    #[test]
+    fn a_missing_result_is_older_than_all_others() {
+        let mutants = ["a", "b", "c"].map(mutant);
+        let mut results = Results::default();
+        for (mutant, day) in mutants.iter().zip(["2027-01-02", "2026-12-31"]) {
+            results.insert(MutantResult {
+                day: day.to_owned(),
+                ..MutantResult::new(mutant, "abc")
+            });
+        }
+        assert_eq!(results.oldest(&mutants, 2), ["c", "b"]);
     }
 
     #[test]

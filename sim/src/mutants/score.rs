@@ -47,6 +47,8 @@ pub struct ScoreOptions {
     pub jobs: usize,
     /// True if mutants with a result for the current commit are skipped.
     pub resume: bool,
+    /// The number of selected mutants that are evaluated, those with the oldest results; `None` for all.
+    pub oldest: Option<usize>,
     /// True if mutants are also hunted without single oracles and faults.
     pub ablation: bool,
     /// The treatment of the smallest plan that detects each mutant.
@@ -89,14 +91,21 @@ impl ScoreOptions {
         let commit = self.hunted_commit()?;
         let path = self.results_path();
         // Also without `resume`: a damaged file must stop the score before its builds and hunts.
-        let known = Results::load(&path)?.0;
+        let known = Results::load(&path)?;
+        if let Some(count) = self.oldest {
+            let oldest = known.oldest(&selected, count);
+            selected.retain(|mutant| oldest.contains(&mutant.id));
+        }
         if self.resume {
-            let is_new = |mutant: &Mutant| known.get(&mutant.id).is_none_or(|r| r.commit != commit);
+            let is_new =
+                |mutant: &Mutant| known.0.get(&mutant.id).is_none_or(|r| r.commit != commit);
             selected.retain(is_new);
         }
         let count = selected.len();
         let results = Mutex::new(Vec::new());
-        let add = |result: MutantResult| -> Result<(), String> {
+        let day = crate::commit::day_of(&self.root, commit.trim_end_matches('+'));
+        let add = |mut result: MutantResult| -> Result<(), String> {
+            result.day.clone_from(&day);
             each(&result);
             let mut results = results.lock();
             results.push(result.clone());

@@ -38,6 +38,7 @@ pub(super) fn page(mutants: &[Mutant], results: &Results, first_sight: &FirstSig
         .collect();
     let mut out = String::from(HEADING);
     out += &totals(mutants.len(), &known);
+    out += &age(&known);
     out += INTRODUCTION;
     out += first_sight.text(mutants).trim_end();
     out += "\n";
@@ -128,6 +129,20 @@ fn totals(all: usize, known: &[&MutantResult]) -> String {
     out
 }
 
+/// Returns the sentence about the oldest results.
+fn age(known: &[&MutantResult]) -> String {
+    let days = || known.iter().map(|result| result.day.as_str());
+    let oldest = days().min().unwrap_or_default();
+    let count = days().filter(|day| *day == oldest).count();
+    let day = match oldest {
+        "" => "an unknown day".to_owned(),
+        day => format!("{day} or earlier"),
+    };
+    format!(
+        "\nThe oldest results, {count} of them, are from {day}. `.ci/extended score` renews the oldest.\n"
+    )
+}
+
 fn table(heading: &str, rows: &[&Mutant], results: &Results) -> String {
     let result_of = |mutant: &Mutant| results.0.get(&mutant.id);
     let found = rows.iter().filter_map(|mutant| result_of(mutant));
@@ -193,6 +208,7 @@ mod tests {
         for (mutant, is_found) in mutants.iter().zip([true, false]) {
             let mut result = MutantResult::new(mutant, "abc");
             result.hunts.push((9, is_found));
+            result.day = format!("2027-01-0{}", 1 + u8::from(is_found));
             result.first_find = is_found.then(|| SeedResult {
                 seed: 8,
                 ..Default::default()
@@ -203,6 +219,7 @@ mod tests {
         let total = "**1 of 2 mutants of the server are found, with a median of 9 seeds";
         assert!(page.contains(total), "{page}");
         assert!(page.contains("| B | t | **survives 9 seeds**"));
+        assert!(page.contains("The oldest results, 1 of them, are from 2027-01-01"));
         assert!(page.contains("1 mutants have not been tested yet"));
         assert!(page.contains("| C | t | not hunted yet |"));
     }
