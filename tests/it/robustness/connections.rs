@@ -101,3 +101,14 @@ async fn a_missing_body_does_not_delay_shutdown() {
         began.elapsed()
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_json_request_whose_body_is_late_may_be_repeated() {
+    let cluster = Cluster::start("late-json", 1);
+    cluster.leader().await;
+    let request = b"POST /v3/kv/put HTTP/1.1\r\nhost: a\r\ncontent-length: 30\r\n\r\n{\"key\":";
+    let mut stream = begin(cluster.address(0), request);
+    let mut answer = [0; 12];
+    stream.read_exact(&mut answer).unwrap();
+    assert_eq!(&answer, b"HTTP/1.1 503");
+}
