@@ -19,7 +19,7 @@ const INTERVAL_TIMEOUTS: u64 = 40;
 pub(super) struct LinkCheck {
     /// The ticks since the last check ended.
     ticks: u64,
-    /// The voters that have answered since then.
+    /// The voters that have answered in the present one.
     answered: BTreeSet<NodeId>,
 }
 
@@ -33,6 +33,8 @@ impl LinkCheck {
         };
         let timeout = u64::from(shared.config.election_ticks);
         let Some(waited) = self.ticks.checked_sub(INTERVAL_TIMEOUTS * timeout) else {
+            // A late answer says nothing about the next check.
+            self.answered.clear();
             return false;
         };
         let has_answered = |id| id == shared.id() || self.answered.contains(&id);
@@ -42,13 +44,10 @@ impl LinkCheck {
             shared.record_stall();
             return true;
         } else if waited.is_multiple_of(timeout) {
-            let silent = Vec::from_iter(
-                shared
-                    .membership()
-                    .electors()
-                    .filter(|id| !has_answered(*id)),
-            );
-            (silent.into_iter()).for_each(|id| shared.notify(id, NoticeBody::Probe));
+            let voters = shared.membership().electors();
+            for voter in Vec::from_iter(voters.filter(|id| !has_answered(*id))) {
+                shared.notify(voter, NoticeBody::Probe);
+            }
         }
         false
     }
