@@ -109,8 +109,8 @@ impl ClientAccount {
         if self.lacks_memory() {
             rare::probe("a large read was slowed for lack of memory");
             let _alone = node.pause.acquire().await;
-            sleep(pause_for(bytes) + Duration::from_micros(node.owed_pause_us.swap(0, Relaxed)))
-                .await;
+            let owed = Duration::from_micros(node.owed_pause_us.swap(0, Relaxed));
+            sleep(pause_for(bytes) + owed).await;
         }
         let read = pin!(read);
         let mut read = pin!(self.work.read(read));
