@@ -36,6 +36,8 @@ fn describe_notice(body: &NoticeBody) -> String {
             format!("entries after {prev} [{}]", entries.join(" "))
         }
         NoticeBody::Busy => "busy".into(),
+        NoticeBody::Probe => "probe".into(),
+        NoticeBody::Echo => "echo".into(),
     }
 }
 
