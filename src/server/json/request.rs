@@ -1,5 +1,7 @@
 //! The body of a JSON request, admitted like a gRPC message before it is parsed.
 
+use std::{error::Error as _, io};
+
 use axum::body::Body;
 use bytes::Bytes;
 use http_body_util::BodyExt;
@@ -12,6 +14,7 @@ use crate::{
     api::{etcd::InvalidRequest, grpc::errors},
     connections::UNCOUNTED_BYTES,
     dispatch::GrpcServices,
+    gateway::GatewayError,
     messages::{MessageAdmission, fields_max, too_large},
     tls::explain,
 };
@@ -188,10 +191,25 @@ impl JsonBody {
         let Some(frame) = body.frame().await else {
             return Ok(None);
         };
-        // The body is late, cut off or refused for lack of memory. The same request may succeed later.
-        let frame = frame.map_err(|error| Status::unavailable(explain(&error)))?;
+        let frame = frame.map_err(unreceived)?;
         self.body = Some(body);
         Ok(Some(frame.into_data().unwrap_or_default()))
+    }
+}
+
+/// Returns the error of a body that has not arrived. If it was late, or refused for lack of memory, the same request may succeed later.
+fn unreceived(error: axum::Error) -> Status {
+    let is_temporary = |cause: &io::Error| {
+        cause.kind() == io::ErrorKind::TimedOut
+            || cause.get_ref().is_some_and(|it| it.is::<GatewayError>())
+    };
+    let causes = std::iter::successors(error.source(), |cause| (*cause).source());
+    match causes
+        .filter_map(|cause| cause.downcast_ref())
+        .any(is_temporary)
+    {
+        true => Status::unavailable(explain(&error)),
+        false => Status::invalid_argument(explain(&error)),
     }
 }
 

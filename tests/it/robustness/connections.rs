@@ -103,12 +103,20 @@ async fn a_missing_body_does_not_delay_shutdown() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_json_request_whose_body_is_late_may_be_repeated() {
+async fn a_json_request_may_be_repeated_if_its_body_is_late_and_not_if_it_is_malformed() {
     let cluster = Cluster::start("late-json", 1);
     cluster.leader().await;
-    let request = b"POST /v3/kv/put HTTP/1.1\r\nhost: a\r\ncontent-length: 30\r\n\r\n{\"key\":";
-    let mut stream = begin(cluster.address(0), request);
-    let mut answer = [0; 12];
-    stream.read_exact(&mut answer).unwrap();
-    assert_eq!(&answer, b"HTTP/1.1 503");
+    for (rest, status) in [
+        ("content-length: 30\r\n\r\n{\"key\":", b"HTTP/1.1 503"),
+        ("transfer-encoding: chunked\r\n\r\nzz\r\n", b"HTTP/1.1 400"),
+    ] {
+        let request = format!("POST /v3/kv/put HTTP/1.1\r\nhost: a\r\n{rest}");
+        let mut stream = begin(cluster.address(0), request.as_bytes());
+        stream
+            .set_read_timeout(Some(Duration::from_secs(30)))
+            .unwrap();
+        let mut answer = [0; 12];
+        stream.read_exact(&mut answer).unwrap();
+        assert_eq!(&answer, status, "{rest}");
+    }
 }
