@@ -126,7 +126,12 @@ impl Gateway {
             heard: self.host.heard_from(member.id),
         });
         let uptime = Duration::from_micros(self.clock.now_us() - self.started_us);
-        let trends = self.trends.lock().observe(&status.shards, uptime);
+        let is_heard = |id| {
+            self.host
+                .heard_from(id)
+                .is_some_and(|time| time < SILENCE_MIN)
+        };
+        let trends = self.trends.lock().observe(&status.shards, is_heard, uptime);
         let system = status.shards.first();
         HealthFacts {
             node: status.node,

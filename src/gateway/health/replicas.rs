@@ -53,12 +53,11 @@ impl HealthFacts {
     ) -> Option<HealthFinding> {
         let (name, id) = (self.name(member), shard.0);
         let unconfirmed = self.trends.unconfirmed.get(&(shard, member));
-        let is_stuck = unconfirmed.is_some_and(|time| *time > CONFIRMATION_PATIENCE);
         let cause = match follower.known_lag() {
             Some(lag) if lag > LAG_ENTRIES_MAX => {
                 format!("{name} is {lag} entries behind in shard {id}")
             }
-            _ if is_stuck && self.silent_for(member).is_none() => {
+            _ if unconfirmed.is_some_and(|time| *time > CONFIRMATION_PATIENCE) => {
                 format!(
                     "{name} is behind in shard {id}: it has stored no entry of its leader lately"
                 )

@@ -71,7 +71,7 @@ impl HealthFacts {
     }
 
     /// Returns the time for which a member has been silent; `None` if it is not. The time before this node's start does not count.
-    pub(super) fn silent_for(&self, id: NodeId) -> Option<Duration> {
+    fn silent_for(&self, id: NodeId) -> Option<Duration> {
         let member = self.members.iter().find(|it| it.id == id);
         let time = member.and_then(|it| it.heard).unwrap_or(self.uptime);
         (id != self.node && time >= self.silence).then_some(time)

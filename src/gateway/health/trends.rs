@@ -64,8 +64,13 @@ impl<T: PartialEq> LastingState<T> {
 }
 
 impl Trends {
-    /// Observes the replicas, of which the first is that of the system group.
-    pub(super) fn observe(&mut self, replicas: &[ShardStatus], now: Duration) -> TrendFacts {
+    /// Observes the replicas, of which the first is that of the system group. `is_heard` tells which members run.
+    pub(super) fn observe(
+        &mut self,
+        replicas: &[ShardStatus],
+        is_heard: impl Fn(NodeId) -> bool,
+        now: Duration,
+    ) -> TrendFacts {
         let Some(system) = replicas.first() else {
             return TrendFacts::default();
         };
@@ -82,17 +87,18 @@ impl Trends {
         let voters = Some(system.roster.membership.voters.len());
         TrendFacts {
             stuck,
-            unconfirmed: self.observe_followers(replicas, now),
+            unconfirmed: self.observe_followers(replicas, is_heard, now),
             leading: self.leadership.observe(term, now),
             even_voters: (self.even_voters).observe(voters.filter(|it| it.is_multiple_of(2)), now),
             elections: self.count_elections(system.raft.leader_changes, now),
         }
     }
 
-    /// Returns the time for which each follower has been behind without progress.
+    /// Returns the time for which each follower has run and been behind, without progress.
     fn observe_followers(
         &mut self,
         replicas: &[ShardStatus],
+        is_heard: impl Fn(NodeId) -> bool,
         now: Duration,
     ) -> BTreeMap<(ShardId, NodeId), Duration> {
         let mut earlier = std::mem::take(&mut self.unconfirmed);
@@ -101,7 +107,7 @@ impl Trends {
             for (member, follower) in &replica.followers {
                 let key = (replica.shard, *member);
                 let mut state = earlier.remove(&key).unwrap_or_default();
-                let time = state.observe(follower.behind_at(), now);
+                let time = state.observe(follower.behind_at().filter(|_| is_heard(*member)), now);
                 times.extend(time.map(|time| (key, time)));
                 self.unconfirmed.insert(key, state);
             }
