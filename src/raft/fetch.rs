@@ -4,6 +4,9 @@
 //! acknowledged, so they must not be dropped because time has passed. A replica that has waited for its whole patience therefore
 //! copies them, and can then lead in the holder's place.
 //!
+//! A replica that defers to nobody copies them too, if a quorum refuses to elect it: it may be the only one that the holder's log
+//! still reaches.
+//!
 //! That needs no leader. A more recent log has every committed entry of an older one (§5.4.1), so the copy overwrites only
 //! entries that a leader could overwrite too. It commits nothing.
 //!
@@ -14,6 +17,7 @@
 //! | the holder has compacted them, and there are other voters | may merely lag, and waits for a leader's snapshot |
 
 use super::role::{Role, Transition};
+use super::roll_call::NO_LOG;
 use super::shared::SharedState;
 use super::step::are_sound;
 use super::{Entry, LossFinding, NoticeBody, Raft};
@@ -28,9 +32,20 @@ impl SharedState {
             return;
         }
         let after = self.log.last();
-        if let Some(holder) = self.roll_call.holder(after).or(self.census_holder()) {
+        let preferred = self.take_preferred();
+        let holder = self.roll_call.holder(after).or(self.census_holder());
+        if let Some(holder) = holder.or(preferred) {
             self.notify(holder, NoticeBody::Fetch { after });
         }
+    }
+
+    /// Returns the voter with the most recent log, if a quorum has reported since the last call and that log is ahead of this one.
+    fn take_preferred(&mut self) -> Option<NodeId> {
+        let recent = std::mem::take(&mut self.roll_call.recent);
+        let is_heard = |id| id == self.id() || recent.contains_key(&id);
+        let (holder, last) = recent.iter().max_by_key(|(_, last)| **last)?;
+        (*last > self.log.last().max(NO_LOG) && self.membership().has_quorum(is_heard))
+            .then_some(*holder)
     }
 
     /// Sends the entries after the last position at which a log with `after` may match this one; none if that is compacted.

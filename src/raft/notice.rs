@@ -186,6 +186,7 @@ impl Raft {
     pub(super) fn tick_notices(&mut self) {
         if self.has_leader() {
             self.shared.leaderless_ticks = 0;
+            self.shared.roll_call.recent.clear();
             return self.shared.census.clear();
         }
         self.shared.leaderless_ticks += 1;

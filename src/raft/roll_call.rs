@@ -27,7 +27,7 @@ use super::{Body, Message, Raft};
 use crate::types::{LogPosition, NodeId, Term};
 
 /// The report of a voter that has nothing to report: no message can carry term 0, and the first entry holds no write.
-const NO_LOG: LogPosition = LogPosition { term: 1, index: 1 };
+pub(super) const NO_LOG: LogPosition = LogPosition { term: 1, index: 1 };
 
 /// The time after the start for which the pre-vote requests of a candidate count as reports, in percent of the patience. A peer
 /// rejects a restarted member for up to three seconds (`cluster/processes.rs`), and the member then connects within half a second.
@@ -53,6 +53,8 @@ pub(super) struct RollCall {
     term: Term,
     /// The logs that are more recent than this replica's, by their holders.
     reports: BTreeMap<NodeId, LogReport>,
+    /// The ends of all logs that were reported lately, also after the roll call.
+    pub recent: BTreeMap<NodeId, LogPosition>,
 }
 
 /// The parts of a voter's answer that have arrived. Either message may be lost.
@@ -137,6 +139,9 @@ impl RollCall {
             Body::PreVote { last } if self.is_enabled() && message.term == last.term => {
                 self.record_log(from, LogReport { last, expiry });
                 self.record_answer(from, |awaited| awaited.has_log = true);
+                if self.recent.len() < super::MEMBERS_MAX {
+                    self.recent.insert(from, last);
+                }
                 false
             }
             Body::PreVote { last } => {
