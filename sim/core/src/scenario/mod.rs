@@ -3,6 +3,7 @@
 //! 1. **Safety**: clients work while faults strike. The oracles check every event and every reply. After a disaster
 //!    the phase continues with another cluster.
 //! 2. **Healing**: all faults end, or those of a quorum alone ([`partial_heal`]).
+//!    That quorum must then serve every kind of request.
 //! 3. **Liveness** ([`liveness`]): within a bound the cluster takes a write on every node and all replicas agree.
 //!    Every stream and every blocking call makes progress ([`calls`]), and the shards get their replicas ([`placement`]).
 //!    In some runs it then has an [outage](outages) or a [skewed load](skew), or is [idle](idle_hours).

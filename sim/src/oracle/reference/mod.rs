@@ -301,10 +301,14 @@ impl ReferenceStore {
     /// Returns the changes and the reply of `txn`, if the store has revision `at` after it and it changes nothing.
     pub fn evaluate(&self, txn: &Txn, at: Revision) -> Result<(Changes, Reply), Refusal> {
         let moment = self.at(self.last_index_at(at));
-        // With shards a write has a revision of its own, which may lie within an entry.
+        // With shards an entry has several revisions. A write has one of its own, and a read may see any of them.
         let is_own = moment.shards().is_some() && txn.writes();
         let state = StateAfter {
-            revision: if is_own { at - 1 } else { moment.revision() },
+            revision: match moment.shards() {
+                Some(_) if is_own => at - 1,
+                Some(_) => at.min(self.latest()),
+                None => moment.revision(),
+            },
             ..moment.state.clone()
         };
         let moment = StoreMoment {
