@@ -7,6 +7,7 @@ use crate::{
     cluster::Reason,
     config::Limits,
     env::{Clock, Timer},
+    machine::since,
     node::{Failure, findings::Findings, shard::SYSTEM, waiter::Waiter},
     raft::{Body, Message, Notice, NoticeBody, Raft},
     rpc::{LeaderResult, PeerBody},
@@ -121,8 +122,12 @@ impl RaftGroup {
         is_current && is_leader && at.term <= term
     }
 
-    /// Advances the timers of Raft, and its knowledge of the time.
-    pub fn tick(&mut self) {
+    /// Advances the timers of Raft, and its knowledge of the time and of the other members' versions.
+    pub fn tick(&mut self, cluster_version: u32) {
+        let knows_probes = |version: &u32| *version >= since::LINK_CHECKS;
+        let all_know = knows_probes(&cluster_version)
+            || self.findings.versions.lock().values().all(knows_probes);
+        self.raft.check_links(all_know);
         self.raft.set_wall_ms(self.clock.wall_ms());
         self.raft.tick(self.now_us());
     }

@@ -41,7 +41,7 @@ use self::{
 };
 use crate::{
     env::{rare, task::select},
-    machine::{Reader, since},
+    machine::Reader,
     node::{
         Event,
         replica::repair::{ConsistencyCheck, ReportedLosses, StateDamage, log_loss},
@@ -179,17 +179,7 @@ impl Replica {
 
     fn tick(&mut self) {
         self.commit_notice.tick();
-        let knows_probes = |version: &u32| *version >= since::LINK_CHECKS;
-        let all_know = knows_probes(&self.state.cluster_version())
-            || self
-                .group
-                .findings
-                .versions
-                .lock()
-                .values()
-                .all(knows_probes);
-        self.group.raft.check_links(all_know);
-        self.group.tick();
+        self.group.tick(self.state.cluster_version());
         if self.disk.hangs() && !self.group.is_leader() {
             self.dispatch().release_callers();
         }
