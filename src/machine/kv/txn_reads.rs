@@ -2,7 +2,8 @@
 
 use super::mvcc::part;
 use crate::{
-    Compare, KeyRange, Op, Query, Selection, SortBy, Target, Txn, lsm::ValuePart, types::Revision,
+    Compare, KeyRange, Op, Query, Selection, SortBy, Target, Txn, kv::txn::readable,
+    lsm::ValuePart, read::reader::View, types::Revision,
 };
 
 /// Visits the reads of both branches in the order of their execution: the keys, the revision or 0, and the part of the values.
@@ -41,6 +42,15 @@ pub(crate) fn visit_reads(txn: &Txn, each: &mut impl FnMut(&KeyRange, Revision, 
             }
         }
     }
+}
+
+/// Returns the oldest revision that a transaction may read under a view. Only a compaction beyond it makes the result invalid.
+pub(crate) fn oldest_read(txn: &Txn, view: &View) -> Revision {
+    let mut oldest = view.revision;
+    visit_reads(txn, &mut |_, asked, _| {
+        oldest = oldest.min(readable(asked, view.compacted, view.revision).unwrap_or(oldest));
+    });
+    oldest
 }
 
 /// Returns the part of the values that a range in a transaction reads.

@@ -14,6 +14,7 @@ use crate::{
         keyspace::Keyspace,
         scan_turns::{ScanTurn, ScanTurns, Slices},
         txn::{Stop, plan, readable},
+        txn_reads::oldest_read,
     },
     lease::{deadlines::DeadlineBoard, leases::Leases},
     lsm::{self, Db, Finding, LsmError},
@@ -297,7 +298,7 @@ impl Reader {
             check_txn(db, &view, &self.caller, txn).await?;
             let (none, slices) = (Leases::default(), Slices::taking(&self.turns));
             let planned = plan(db, None, view.clone(), &self.bounds, &none, txn, slices).await;
-            if self.is_valid(&view, view.compacted) {
+            if self.is_valid(&view, oldest_read(txn, &view)) {
                 return Ok(planned?.reply);
             }
         }

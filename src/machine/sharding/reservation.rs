@@ -18,6 +18,7 @@ use crate::{
     kv::{
         scan_turns::Slices,
         txn::{Stop, TxnPlan, plan},
+        txn_reads::oldest_read,
     },
     lease::leases::Leases,
     read::reader::View,
@@ -167,7 +168,7 @@ impl ReservedBatch {
         let txn = request.txn.at_time(self.now_ms);
         let planned = (self.evaluate(system, revision, &request.header, &txn)).await;
         let gathered = self.view.gathered.as_ref();
-        if !gathered.is_some_and(|shards| shards.is_valid(self.view.compacted)) {
+        if !gathered.is_some_and(|shards| shards.is_valid(oldest_read(&txn, &self.view))) {
             return Ok(None);
         }
         let refuse = |refusal| request.decision(revision, Decision::default(), &Err(refusal));
