@@ -203,10 +203,11 @@ impl Need {
         gateway: &Gateway,
         context: &RequestContext,
     ) -> Result<(), RequestError> {
-        if self.is_decided_here() {
-            gateway.await_local_state(context).await?;
-        }
-        if self.permits(&gateway.settings().auth, &context.caller) {
+        let settings = match self.is_decided_here() {
+            true => gateway.recent_settings(context).await?,
+            false => gateway.settings(),
+        };
+        if self.permits(&settings.auth, &context.caller) {
             return Ok(());
         }
         if gateway.await_leader(context).await {

@@ -3,8 +3,9 @@
 //! A node that starts has the state of its last flush, or none. It may lack keys that it has served, and the users that
 //! protect them. Only a leader can tell how much of the log is committed. So nothing is read from the state until the node
 //! has caught up once, by a linearizable read. From then on the state is as recent as the node's contact with a leader.
+//! A repair of the state closes the gate again.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::time::Duration;
 
 use super::{Gateway, RequestContext, SHARD};
 use crate::{machine::Reader, node::RequestError};
@@ -15,7 +16,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 impl Gateway {
     /// Returns true if this node is known to have had a current state since its start.
     pub fn has_caught_up(&self) -> bool {
-        self.has_caught_up.load(Ordering::Acquire)
+        self.host.has_caught_up()
     }
 
     /// Waits until this node has caught up, or has failed. It can then serve its state also if it loses its leader before
@@ -31,27 +32,23 @@ impl Gateway {
 
     /// Waits until this node's own state may be read. Errors: not in time, or there is no leader to catch up with.
     pub async fn await_local_state(&self, context: &RequestContext) -> Result<(), RequestError> {
-        if !self.has_caught_up()
-            && !self.lacks_state()
+        if self.has_caught_up() {
+            return Ok(());
+        }
+        if !self.lacks_state()
             && self.await_leader(context).await
             && let Err(error @ RequestError::Failed(_)) =
                 Box::pin(self.linearizable_reader(context)).await
         {
             return Err(error);
         }
-        self.check_local_state()
+        self.local_reader().map(drop)
     }
 
-    /// Returns a reader of this node's own state.
+    /// Returns a reader of this node's own state. Errors: that may be older than one that it has served.
     pub(super) fn local_reader(&self) -> Result<Reader, RequestError> {
-        self.check_local_state()?;
-        self.host.stale(SHARD)
-    }
-
-    /// Errors: this node's own state may be older than one that it has served.
-    pub(super) fn check_local_state(&self) -> Result<(), RequestError> {
-        if self.has_caught_up() {
-            return Ok(());
+        if let Some(reader) = self.host.caught_up_reader() {
+            return Ok(reader);
         }
         let reason = match self.lacks_state() {
             true => "the state of this node is being replaced: ask another node",
@@ -60,20 +57,6 @@ impl Gateway {
             }
         };
         Err(RequestError::Unavailable(reason.to_owned()))
-    }
-
-    /// Opens the gate, given a reader that has every acknowledged write. False if the state is a restored one that is
-    /// still sealed.
-    pub(super) fn open_local_state(&self, fresh: &Reader) -> bool {
-        if !self.has_caught_up() {
-            if fresh.is_sealed() {
-                return false;
-            }
-            // Data shards may still be behind what this node served before its start.
-            self.has_replied(fresh.revision());
-            self.has_caught_up.store(true, Ordering::Release);
-        }
-        true
     }
 
     fn lacks_state(&self) -> bool {

@@ -79,10 +79,7 @@ use sisyphus_raft as raft;
 use sisyphus_wire as rpc;
 
 use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicU64},
-    },
+    sync::{Arc, atomic::AtomicU64},
     time::Duration,
 };
 
@@ -143,10 +140,7 @@ pub struct Gateway {
     /// The number of lease ids that this node has chosen.
     lease_count: Arc<AtomicU64>,
     whole_ranges: WholeRanges,
-    /// The greatest revision in any reply. A client that has seen it expects to see it again on this node.
-    replied: Arc<AtomicU64>,
-    /// True after the first linearizable read. Until then the state may be of any age, or empty.
-    has_caught_up: Arc<AtomicBool>,
+
     /// The limit on log messages about callers that are refused.
     refusals: Arc<LogLimit>,
     /// The limit on log messages about failed logins.
@@ -175,8 +169,7 @@ impl Gateway {
             lease_limit: LeaseLimit::default(),
             lease_count: Arc::default(),
             whole_ranges: WholeRanges::default(),
-            replied: Arc::default(),
-            has_caught_up: Arc::default(),
+
             refusals: Arc::new(LogLimit::new(clock.clone())),
             failed_logins: Arc::new(LogLimit::new(clock.clone())),
             slow: SlowRequests::new(limits.slow_request_ms, clock.clone()),
@@ -210,7 +203,7 @@ impl Gateway {
     /// Returns true if the other gateway is a clone of this one.
     #[doc(hidden)]
     pub fn is_same(&self, other: &Gateway) -> bool {
-        Arc::ptr_eq(&self.replied, &other.replied)
+        Arc::ptr_eq(&self.lease_count, &other.lease_count)
     }
 
     /// The admission of its clients.

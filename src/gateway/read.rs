@@ -3,7 +3,7 @@
 //! A node whose disk is full or does not respond cannot apply new entries. Reads that need them are executed by
 //! the leader, as transactions that write nothing.
 
-use std::{pin::pin, sync::atomic::Ordering, time::Duration};
+use std::{pin::pin, time::Duration};
 
 use super::{
     Gateway, RequestContext, SHARD, WriteReply,
@@ -117,13 +117,13 @@ impl Gateway {
 
     /// Returns the greatest revision in any reply.
     pub(super) fn last_replied(&self) -> Revision {
-        self.replied.load(Ordering::Relaxed)
+        self.host.has_replied(0)
     }
 
     /// Records the revision of a reply.
     #[doc(hidden)]
     pub fn has_replied(&self, revision: Revision) {
-        self.replied.fetch_max(revision, Ordering::Relaxed);
+        self.host.has_replied(revision);
     }
 
     /// Executes a transaction that writes nothing. It needs no entry in the log.
@@ -257,7 +257,7 @@ impl Gateway {
             let remaining = self.remaining(context);
             let interval = patience.filter(|patience| *patience < remaining);
             match timeout(interval.unwrap_or(remaining), &mut fresh).await {
-                Ok(Ok(reader)) if self.open_local_state(&reader) => {
+                Ok(Ok(reader)) if !reader.is_sealed() => {
                     return Ok(Some(reader.for_caller(context.caller.clone())));
                 }
                 Ok(Ok(_) | Err(RequestError::Unavailable(_))) if self.pause(context).await => {

@@ -21,8 +21,7 @@ impl Gateway {
             let reason = format!("this is {own}: add the address of {member} to the endpoints");
             return Err(GatewayError::Unavailable(reason.into()));
         }
-        self.await_local_state(context).await?;
-        self.check_root(context)?;
+        self.confirm_root(context).await?;
         self.host.keep_replica(shard).await?;
         let user = context.caller.name();
         tracing::warn!(target: "audit", user, "chose to keep this node's replica of shard {}", shard.0);

@@ -26,12 +26,13 @@ impl Gateway {
     }
 
     /// Returns settings that are not older than the start of this node.
-    pub(super) async fn recent_settings(
+    #[doc(hidden)]
+    pub async fn recent_settings(
         &self,
         context: &RequestContext,
     ) -> Result<Arc<ClusterSettings>, RequestError> {
         self.await_local_state(context).await?;
-        Ok(self.settings())
+        Ok(self.local_reader()?.settings())
     }
 
     /// Errors: the caller is not an administrator, or this node has not caught up since its start.
@@ -59,15 +60,21 @@ impl Gateway {
     /// Errors: the caller is not an administrator, as far as this node knows, or the node has not caught up since its
     /// start.
     pub fn check_root(&self, context: &RequestContext) -> Result<(), RequestError> {
-        self.check_local_state()?;
-        let checked = self.settings().auth.check_root(&context.caller);
+        let checked = self
+            .local_reader()?
+            .settings()
+            .auth
+            .check_root(&context.caller);
         checked.map_err(|error| self.refused(error.into(), &context.caller))
     }
 
     /// Errors: the caller has not authenticated although it must, as far as this node knows.
     pub fn check_user(&self, context: &RequestContext) -> Result<(), RequestError> {
-        self.check_local_state()?;
-        let checked = self.settings().auth.check_user(&context.caller);
+        let checked = self
+            .local_reader()?
+            .settings()
+            .auth
+            .check_user(&context.caller);
         checked.map_err(|error| self.refused(error.into(), &context.caller))
     }
 

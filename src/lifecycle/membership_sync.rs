@@ -136,6 +136,24 @@ impl MembershipSync {
         ports: Option<Arc<dyn PeerPorts>>,
         tasks: &mut Tasks,
     ) {
+        let begin = move |sync: MembershipSync| sync.tasks(own.clone(), source, ports.clone());
+        let mut running = (self.host.system_replaced(), begin(self.clone()));
+        // All of them depend on the state of the system group.
+        tasks.spawn(async move {
+            loop {
+                running.0.await;
+                running = (self.host.system_replaced(), begin(self.clone()));
+            }
+        });
+    }
+
+    fn tasks(
+        self,
+        own: Option<Member>,
+        source: PeerUrlSource,
+        ports: Option<Arc<dyn PeerPorts>>,
+    ) -> Tasks {
+        let mut tasks = Tasks::default();
         let (host, directory) = (self.host.clone(), self.directory.clone());
         tasks.spawn(follow_members(host.clone(), directory.clone()));
         let clock = self.dialer.clock.clone();
@@ -156,6 +174,7 @@ impl MembershipSync {
         if let Some(own) = own {
             tasks.spawn(self.introduce(own, source));
         }
+        tasks
     }
 
     /// Publishes the configured name and URLs of this node until the replicated list contains them. Until there is a

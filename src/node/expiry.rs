@@ -26,15 +26,12 @@ const DELETIONS_MAX: usize = 256;
 const STAMP_INTERVAL_MS: u64 = 250;
 
 /// Deletes overdue keys until the node stops.
-pub(super) async fn expire_keys(
-    node: Arc<NodeResources>,
-    system: Arc<Shard>,
-    sharding: Arc<Sharding>,
-) {
+pub(super) async fn expire_keys(node: Arc<NodeResources>, sharding: Arc<Sharding>) {
     let limits = &node.config.limits;
     // After a failure the next round finds the same.
     let commit = |replica: &Arc<Shard>, request| {
-        let command = Command::of_cluster(request, system.reader.cluster_version()).encode();
+        let command =
+            Command::of_cluster(request, sharding.system().reader.cluster_version()).encode();
         let (replica, patience) = (replica.clone(), 4 * limits.election_timeout());
         async move {
             let written = replica.ask_leader(LeaderRequest::Write(command), replica.clock.now_us());
@@ -44,6 +41,7 @@ pub(super) async fn expire_keys(
     loop {
         let (mut writes, mut is_behind) = (Tasks::default(), false);
         let led = Vec::from_iter(sharding.replicas().into_iter().filter(|it| it.leads_keys()));
+        let system = sharding.system();
         let now_ms = system.log_time_ms();
         let keys_max = rare::bound("expiries", DELETIONS_MAX, 1);
         for replica in &led {

@@ -81,9 +81,6 @@
 //!
 //! # Left out
 //!
-//! * The repair of shard 0 alone. The node derives its users, its promised revisions and the order of every data shard from that
-//!   state, and all of it may be wrong. A restart of the node within its process discards all that at once. In place, each cache
-//!   would need its own reset, and one that is forgotten would serve a lost history. No data shard here could serve meanwhile.
 //! * Resuming a snapshot after a restart of the *receiver*. Its partial tables are in no manifest, so the transfer begins
 //!   again.
 

@@ -148,7 +148,7 @@ impl WatchSession {
         let interval = self.frontend.progress_interval;
         let (mut stopping, gateway) = (self.stopping.clone(), self.frontend.gateway.clone());
         let mut progress_due = pin!(sleep(interval));
-        let mut has_machine = true;
+
         loop {
             let watches = &self.watches;
             let reader = &self.reader;
@@ -172,13 +172,16 @@ impl WatchSession {
                     progress_due.set(sleep(interval));
                     self.notify().await
                 }
-                is_ready = self.cursors.ready(), if has_machine => {
-                    has_machine = is_ready;
-                    // The stream collects the events of the other tasks that are ready.
-                    yield_now().await;
-                    self.cursors.begin_round();
-                    self.deliver().await
-                }
+                is_ready = self.cursors.ready() => match is_ready {
+                    true => {
+                        // The stream collects the events of the other tasks that are ready.
+                        yield_now().await;
+                        self.cursors.begin_round();
+                        self.deliver().await
+                    }
+                    // The replica has stopped, with its node or for a repair.
+                    false => self.end(errors::stopping()).await,
+                },
             };
             if step.is_err() {
                 return;

@@ -191,6 +191,14 @@ impl Reader {
         let _ = self.shards.node.set(node);
     }
 
+    /// Takes over the node and the data shards of the machine that this one replaces.
+    pub fn inherit_shards(&self, former: &Reader) {
+        if let Some((node, remote)) = former.shards.node.get().zip(former.shards.remote.get()) {
+            self.connect_shards(*node, remote.clone());
+        }
+        (self.shards.replicas).send_replace(former.shards.replicas.send_replace(BTreeMap::new()));
+    }
+
     /// Adds the reader of this node's replica of a data shard.
     pub fn attach_shard(&self, shard: ShardId, reader: Reader) {
         (self.shards.replicas).send_modify(|all| drop(all.insert(shard, Arc::new(reader))));

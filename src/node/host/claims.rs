@@ -83,17 +83,16 @@ impl Node {
     }
 
     fn announce_claim(&self, claim: &SlotClaim) {
-        let (config, system) = (&self.inner.node.config, &self.inner.system);
+        let (config, system) = (&self.inner.node.config, self.system());
         self.take_claim(config.node, claim.clone());
         let is_known = self.cluster_version(SYSTEM) >= since::SEQUENCES;
-        let transport = (self.inner.tasks.lock().as_ref()).map(|it| it.transport.clone());
-        let Some(transport) = transport.filter(|_| is_known) else {
+        let Some(relay) = self.inner.sharding.relay().filter(|_| is_known) else {
             return;
         };
         let members = Vec::from_iter(system.roster.borrow().members.iter().map(|it| it.id));
         for to in members.into_iter().filter(|id| *id != config.node) {
             let frame = encode_claim((config.cluster, config.node, to), claim);
-            transport.send(to, Lane::Bulk, frame);
+            relay.direct.send(to, Lane::Bulk, frame);
         }
     }
 

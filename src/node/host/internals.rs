@@ -8,7 +8,7 @@ use std::{
 use crate::{
     cluster::{ClusterOrigin, Members, Reason},
     env::{Disk, DiskResult},
-    machine::{CommandTag, MachineResources, ShardPhase, ShardSet, SlotMap},
+    machine::{CommandTag, MachineResources, Reader, ShardPhase, ShardSet, SlotMap},
     node::{
         Node, RequestError, Sharding, Status,
         data_dir::{removal, repair_marks},
@@ -17,7 +17,7 @@ use crate::{
         shard::SYSTEM,
     },
     raft::Aim,
-    types::{NodeId, ShardId},
+    types::{NodeId, Revision, ShardId},
 };
 
 #[doc(hidden)]
@@ -31,7 +31,7 @@ impl Node {
     pub fn status_of_quorums(&self) -> Status {
         let mut status = self.status();
         let standbys =
-            (self.inner.system.reader).with_order(|order| order.placement().standbys().clone());
+            (self.system().reader).with_order(|order| order.placement().standbys().clone());
         if let Some(system) = status.shards.first_mut() {
             let membership = &mut system.roster.membership;
             for id in standbys.unwrap_or_default() {
@@ -43,9 +43,31 @@ impl Node {
         status
     }
 
+    /// Returns true if the replica of the system group has had every acknowledged write at some time since its start.
+    pub fn has_caught_up(&self) -> bool {
+        self.system().has_caught_up.load(Ordering::Acquire)
+    }
+
+    /// Returns a reader of that replica if so.
+    pub fn caught_up_reader(&self) -> Option<Reader> {
+        let system = self.system();
+        (system.has_caught_up.load(Ordering::Acquire)).then(|| system.reader.clone())
+    }
+
+    /// Records the revision of a reply. Returns the greatest one since the start of that replica.
+    pub fn has_replied(&self, revision: Revision) -> Revision {
+        let before = self.system().replied.fetch_max(revision, Ordering::Relaxed);
+        before.max(revision)
+    }
+
+    /// Returns a future that waits until a repair has replaced that replica.
+    pub fn system_replaced(&self) -> impl Future<Output = ()> + use<> {
+        self.inner.node.system.replaced()
+    }
+
     /// Returns this node's estimate of the log time, in milliseconds.
     pub fn log_time_ms(&self) -> u64 {
-        self.inner.system.log_time_ms()
+        self.system().log_time_ms()
     }
 
     /// Returns a tag that no other command has.
@@ -59,17 +81,17 @@ impl Node {
 
     /// Returns the role of the system group as this node knows it.
     pub fn phase(&self) -> ShardPhase {
-        self.inner.system.reader.phase()
+        self.system().reader.phase()
     }
 
     /// Returns the number of data shards as this node knows it; `None` if the system group has the keys.
     pub fn data_shards(&self) -> Option<u32> {
-        self.inner.system.reader.data_shards()
+        self.system().reader.data_shards()
     }
 
     /// Looks a data shard up in the map that this node knows. Without one, the system group has all keys.
     pub fn shard_in_map(&self, find: impl FnOnce(&SlotMap) -> ShardId) -> ShardId {
-        self.inner.system.reader.with_map(find).unwrap_or(SYSTEM)
+        self.system().reader.with_map(find).unwrap_or(SYSTEM)
     }
 
     /// Returns the memory of the replicas, in bytes. The logs and the caches of events count as full.
@@ -106,7 +128,7 @@ impl Node {
     /// Returns the time for which this node has known no leader; `None` if it knows one. Of a shard on other nodes it knows only
     /// for how long its events are overdue.
     pub fn leaderless_for(&self, shard: ShardId) -> Option<Duration> {
-        let system = &self.inner.system.reader;
+        let system = &self.system().reader;
         if shard != SYSTEM && system.is_remote(shard) {
             let tick = Duration::from_millis(self.inner.node.config.limits.tick_ms);
             return Some(tick * self.inner.sharding.awaits_events(shard)?);
@@ -160,7 +182,7 @@ impl Node {
     /// Returns the reason why a linearizable read cannot rely on this node's replicas of the system group, and of the data shards
     /// that are `needed`.
     pub fn read_refusal(&self, needed: impl Fn() -> ShardSet) -> Option<Reason> {
-        (self.inner.node.findings).read_refusal(&self.inner.system.reader, needed)
+        (self.inner.node.findings).read_refusal(&self.system().reader, needed)
     }
 
     /// Returns true if this node's replica of one shard is disputed.

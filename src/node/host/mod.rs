@@ -18,9 +18,9 @@ mod upkeep;
 
 pub use self::claims::Contender;
 
-use std::{
-    borrow::Cow,
-    sync::{Arc, atomic::AtomicU64},
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
 };
 
 use bytes::Bytes;
@@ -29,7 +29,7 @@ use parking_lot::Mutex;
 use crate::{
     cluster::{AdminCommand, Roster},
     env::{
-        LogLimit, Transport,
+        LogLimit,
         task::{Tasks, oneshot, watch},
     },
     machine::{self, Caller, ClusterSettings, MachineError},
@@ -39,10 +39,10 @@ use crate::{
         data_dir::removal,
         host::claims::ClaimBoard,
         replica::{
-            applied_log::AppliedEntries, handle::Shard, inputs::LocalRequest, open::ReplicaTasks,
+            applied_log::AppliedEntries, handle::Shard, inputs::LocalRequest,
             resources::NodeResources,
         },
-        shard::{SYSTEM, data_shards},
+        shard::data_shards,
         sharding::Sharding,
     },
     rpc::{LeaderRequest, LeaderResult, LeaseRequest},
@@ -58,8 +58,7 @@ pub struct Node {
 
 struct NodeShared {
     node: Arc<NodeResources>,
-    /// The replica of the system group.
-    system: Arc<Shard>,
+
     sharding: Arc<Sharding>,
     /// The limit on log messages about invalid frames.
     warnings: LogLimit,
@@ -69,16 +68,8 @@ struct NodeShared {
     tags: (u64, AtomicU64),
     /// True once the data directory has the marker that keeps etcd out.
     is_marked: watch::Receiver<bool>,
-    /// `None` once the node has stopped.
-    tasks: Mutex<Option<NodeTasks>>,
-}
-
-/// The parts of a node that end when it stops, beside those of its data shards.
-struct NodeTasks {
-    system: ReplicaTasks,
-    /// The tasks that belong to no replica.
-    common: Tasks,
-    transport: Arc<dyn Transport>,
+    /// The tasks that belong to no replica; `None` once the node has stopped.
+    tasks: Mutex<Option<Tasks>>,
 }
 
 impl Drop for NodeShared {
@@ -107,10 +98,7 @@ impl Node {
         if let Some(observer) = &self.inner.node.observer {
             observer.submitted(&command);
         }
-        match shard {
-            SYSTEM => (self.ask_leader(shard, LeaderRequest::Write(command), expires_us)).await,
-            _ => self.inner.sharding.write(shard, command, expires_us).await,
-        }
+        self.inner.sharding.write(shard, command, expires_us).await
     }
 
     /// Asks the leader once to change members or leadership, if it finds that the caller is an administrator. Waits for a
@@ -174,6 +162,11 @@ impl Node {
         // The reader must be that of the same replica. Another one may have taken its place by then, and be empty.
         let replica = self.shard(shard)?;
         replica.catch_up().await?;
+        if !replica.has_caught_up.load(Ordering::Acquire) && !replica.reader.is_sealed() {
+            // Data shards may still be behind what this node served before its start.
+            (replica.replied).fetch_max(replica.reader.revision(), Ordering::Relaxed);
+            replica.has_caught_up.store(true, Ordering::Release);
+        }
         Ok(replica.reader.clone())
     }
 
@@ -323,11 +316,15 @@ impl Node {
         self.shard(shard)?.send(request).await
     }
 
-    fn shard(&self, shard: ShardId) -> Result<Cow<'_, Arc<Shard>>, RequestError> {
+    fn shard(&self, shard: ShardId) -> Result<Arc<Shard>, RequestError> {
         self.inner.sharding.shard(shard)
     }
 
-    fn replica(&self, shard: ShardId) -> Option<Cow<'_, Arc<Shard>>> {
+    fn system(&self) -> Arc<Shard> {
+        self.inner.node.system.get()
+    }
+
+    fn replica(&self, shard: ShardId) -> Option<Arc<Shard>> {
         self.inner.sharding.replica(shard)
     }
 }

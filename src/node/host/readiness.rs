@@ -17,7 +17,7 @@ use crate::{
 impl Node {
     /// Returns the revision that the leader of each data shard has reported as applied, by id from 1.
     pub fn reported_revisions(&self) -> Vec<Revision> {
-        let reported = self.inner.system.reader.with_order(|order| {
+        let reported = self.system().reader.with_order(|order| {
             let shards = ShardSet::all(order.shards()).iter();
             shards.map(|shard| order.applied(shard)).collect()
         });
@@ -35,7 +35,8 @@ impl Node {
 
     /// Returns true while the system group still counts on the member that this node replaces.
     fn awaits_vote(&self) -> bool {
-        let membership = &self.inner.system.roster.borrow().membership;
+        let system = self.system();
+        let membership = &system.roster.borrow().membership;
         let is_entering = membership.is_joint() && !membership.outgoing.contains(&self.id());
         match membership.learners.get(&self.id()) {
             Some(aim) => aim.replaces().is_some(),
@@ -44,7 +45,7 @@ impl Node {
     }
 
     fn lacks_data_shards(&self, reported: &[Revision], patience: Duration) -> Option<String> {
-        let (awaiting, own) = self.inner.system.reader.with_order(|order| {
+        let (awaiting, own) = self.system().reader.with_order(|order| {
             let placement = order.placement();
             let node = self.id();
             let aim = placement.membership().learners.get(&node);

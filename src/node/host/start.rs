@@ -15,7 +15,7 @@ use crate::{
         Environment, LOG_DIR, LogStore, Node, NodeConfig, NodeOptions, Sharding, StartError,
         data_dir,
         disk_space::{SpaceMonitor, file_systems},
-        host::{NodeShared, NodeTasks, claims::ClaimBoard},
+        host::{NodeShared, claims::ClaimBoard},
         log_store::{
             reopen::LogReopener,
             writer::{QUEUE_JOBS, Writer, WriterJob},
@@ -63,7 +63,7 @@ impl Node {
             let restored = logs.remove(&SYSTEM).unwrap_or_default();
             let recovered = RecoveredShard::open(&node, SYSTEM, restored, &mut store).await?;
             let system = Pipeline::new(&node, recovered, log.clone(), transport.clone());
-            let sharding = Sharding::new(node.clone(), system.handle.clone(), transport.clone());
+            let sharding = Sharding::new(node.clone(), transport);
             let mut data = Vec::new();
             for (shard, restored) in logs {
                 let recovered = RecoveredShard::open(&node, shard, restored, &mut store).await?;
@@ -71,7 +71,8 @@ impl Node {
             }
             // Opening may have changed the logs. The changes are durable before the node sends a message.
             store.commit().await?;
-            let mut writer = log_writer(&node, &system, store, jobs);
+            let mut writer = log_writer(&node, store, jobs);
+            writer.attach(system.writer_link());
             for pipeline in data {
                 writer.attach(pipeline.writer_link());
                 sharding.start(pipeline);
@@ -80,27 +81,15 @@ impl Node {
             let mut common = Tasks::default();
             common.spawn(writer.run());
             common.spawn(space.run());
-            common.spawn(upkeep::run(
-                node.clone(),
-                system.handle.clone(),
-                sharding.clone(),
-                marked,
-            ));
-            // The data shards take their revisions and their places from this replica, so the node starts again with it.
-            let failure = node.failure.clone();
-            let restart = move |reason| failure.restart(reason);
+            common.spawn(upkeep::run(node.clone(), sharding.clone(), marked));
+            sharding.start(system);
             let inner = Arc::new(NodeShared {
-                system: system.handle.clone(),
                 sharding,
                 warnings: LogLimit::new(node.clock.clone()),
                 claims: ClaimBoard::new(BTreeMap::new()),
                 tags: (node.rng.fork("tags").next_u64(), 0.into()),
                 is_marked,
-                tasks: Mutex::new(Some(NodeTasks {
-                    system: system.start(restart),
-                    common,
-                    transport,
-                })),
+                tasks: Mutex::new(Some(common)),
                 node,
             });
             Ok(Node { inner })
@@ -108,13 +97,8 @@ impl Node {
     }
 }
 
-/// Creates the log writer, which knows the replica of the system group.
-fn log_writer(
-    node: &NodeResources,
-    system: &Pipeline,
-    store: LogStore,
-    jobs: Receiver<WriterJob>,
-) -> Writer {
+/// Creates the log writer, without replicas.
+fn log_writer(node: &NodeResources, store: LogStore, jobs: Receiver<WriterJob>) -> Writer {
     let limits = &node.config.limits;
     let reopener = LogReopener {
         node: node.config.node,
@@ -123,8 +107,5 @@ fn log_writer(
         dir: LOG_DIR,
         segment_bytes: limits.segment_bytes,
     };
-    let reader = system.handle.reader.clone();
-    let mut writer = Writer::new(store, reopener, jobs, limits, reader, node.failure.clone());
-    writer.attach(system.writer_link());
-    writer
+    Writer::new(store, reopener, jobs, limits, node.failure.clone())
 }

@@ -29,10 +29,9 @@ impl Node {
         let _ = self.inner.node.ask_writer(WriterJob::Close).await;
         let tasks = self.inner.tasks.lock().take();
         if let Some(tasks) = tasks {
-            tasks.common.abort();
-            tasks.common.join().await;
+            tasks.abort();
+            tasks.join().await;
             self.inner.sharding.release().await;
-            tasks.system.stop().await;
         }
     }
 }

@@ -6,17 +6,15 @@ use crate::{
     env::task::{Tasks, watch},
     machine::since,
     node::{
-        Sharding,
-        data_dir::marker::mark_directory,
-        expiry::expire_keys,
-        replica::{handle::Shard, resources::NodeResources},
+        Sharding, data_dir::marker::mark_directory, expiry::expire_keys,
+        replica::resources::NodeResources,
     },
 };
 
 /// Runs until the node stops or fails. Sets `marked` when the data directory has the marker that keeps etcd out.
 pub(super) async fn run(
     node: Arc<NodeResources>,
-    system: Arc<Shard>,
+
     sharding: Arc<Sharding>,
     marked: watch::Sender<bool>,
 ) {
@@ -26,9 +24,10 @@ pub(super) async fn run(
             .sleep(Duration::from_millis(node.config.limits.tick_ms))
             .await;
         sharding.tick();
+        let system = node.system.get();
         if !expires_keys && system.reader.has_deadlines() {
             expires_keys = true;
-            tasks.spawn(expire_keys(node.clone(), system.clone(), sharding.clone()));
+            tasks.spawn(expire_keys(node.clone(), sharding.clone()));
         }
         let may_mark = |_: &mut _| system.reader.cluster_version() >= since::MEMBER_MARKER;
         if let Some(marked) = marked.take_if(may_mark) {

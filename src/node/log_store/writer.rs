@@ -36,6 +36,7 @@ use crate::{
     node::{
         Failure, LogStore, LogStoreError,
         log_store::{damaged_log, reopen::LogReopener},
+        shard::SYSTEM,
     },
     raft::{Base, Entry, Membership, Persist, Restored},
     types::{LogPosition, ShardId},
@@ -101,6 +102,8 @@ pub(crate) struct WriterLink {
     pub pin: Arc<PinReport>,
     /// The last entry that the replica is known to have applied.
     pub applied: Arc<Mutex<LogPosition>>,
+    /// Reads its state.
+    pub reader: Reader,
 }
 
 /// The log writer. It owns the log store, whose file is the only one that is synced on the path of a write.
@@ -114,8 +117,8 @@ pub(crate) struct Writer {
     written_bytes: u64,
     /// The time from which on the durable end is recorded after a batch.
     record_us: u64,
-    /// The state of the system group, until its cluster version lets the record of the durable end precede the segments.
-    system: Option<Reader>,
+    /// True until the cluster version lets the record of the durable end precede the segments.
+    awaits_version: bool,
     /// True from a start with an incomplete log until the logs of all replicas are restored.
     awaits_repair: bool,
     /// The sender of [`WriterJob::Close`], once that has arrived.
@@ -125,13 +128,13 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    /// Creates the writer of a node, without replicas. `system` reads the system group.
+    /// Creates the writer of a node, without replicas.
     pub(crate) fn new(
         store: LogStore,
         reopener: LogReopener,
         jobs: Receiver<WriterJob>,
         limits: &Limits,
-        system: Reader,
+
         failure: Failure,
     ) -> Self {
         Writer {
@@ -141,7 +144,7 @@ impl Writer {
             recent_segments: recent_segments(limits),
             written_bytes: 0,
             record_us: 0,
-            system: Some(system),
+            awaits_version: true,
             awaits_repair: false,
             closing: None,
             failure,
@@ -195,7 +198,7 @@ impl Writer {
                 () = self.reopener.clock.sleep(PROOF_DELAY) => self.prove().await?,
             }
         }
-        while self.system.is_some() {
+        while self.awaits_version {
             select! {
                 biased;
                 job = self.jobs.recv() => return Ok(job),
@@ -210,12 +213,14 @@ impl Writer {
 
     /// Has the record of the durable end precede the segments if the cluster version permits it. Returns true then.
     fn follow_version(&mut self) -> bool {
-        let permits = |system: &mut Reader| system.cluster_version() >= since::LEADING_LOG_END;
-        self.system.take_if(permits);
-        if self.system.is_none() {
+        let permits =
+            |system: &WriterLink| system.reader.cluster_version() >= since::LEADING_LOG_END;
+        self.awaits_version =
+            self.awaits_version && !self.replicas.get(&SYSTEM).is_some_and(permits);
+        if !self.awaits_version {
             self.store.wal.put_end_first();
         }
-        self.system.is_none()
+        !self.awaits_version
     }
 
     /// Commits a proof for all batches, as soon as there is space for it.

@@ -13,7 +13,7 @@ use crate::{
         Disk, DiskResult, rare,
         task::{Receiver, Sender, Tasks, oneshot, watch},
     },
-    machine::{Machine, MachineError, Reader, Snapshot, members_of_command},
+    machine::{Machine, MachineError, Snapshot, members_of_command},
     node::{
         Event, Failure, FailureCause, FailureReason, StartError,
         data_dir::{
@@ -24,6 +24,7 @@ use crate::{
         membership::applied_roster,
         pace::ScanPace,
         replica::{
+            handle::SystemLink,
             inputs::StageCompletion,
             outbox::Outbox,
             repair::{
@@ -80,8 +81,8 @@ pub(crate) enum ApplierJob {
 /// The applier of one shard.
 pub(crate) struct Applier {
     pub(crate) machine: Machine,
-    /// Reads the system group, whose watches see the entries of all groups.
-    pub(crate) system: Reader,
+    /// The system group, whose watches see the entries of all groups.
+    pub(crate) system: SystemLink,
     pub(crate) outbox: Outbox,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) jobs: Receiver<ApplierJob>,
@@ -238,7 +239,7 @@ impl Applier {
         }
         *self.applied.lock() = self.machine.applied();
         self.forget_overtaken();
-        self.system.resolve();
+        self.system.get().reader.resolve();
         let (applied, durable) = (self.machine.applied().index, self.machine.durable());
         Ok(StageCompletion::Applied {
             applied,
@@ -387,7 +388,7 @@ impl Applier {
         self.installed = at.index;
         self.scan = Tasks::default();
         self.log_bytes = 0;
-        self.system.resolve();
+        self.system.get().reader.resolve();
         self.show_members(at).await;
         self.outbox.observe(Event::Installed {
             at,

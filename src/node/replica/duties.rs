@@ -14,8 +14,9 @@ use crate::{
     cluster::{AdminCommand, Roster},
     env::task::watch,
     machine::{Caller, LeaseChange, Machine},
-    node::{replica::resources::NodeResources, waiter::Waiter},
+    node::{replica::resources::NodeResources, shard::SYSTEM, waiter::Waiter},
     rpc::LeaseRequest,
+    types::ShardId,
 };
 
 /// The duties of one replica.
@@ -27,19 +28,19 @@ pub(super) enum Duties {
 }
 
 impl Duties {
-    /// Creates the duties of a replica that starts with this state machine, whose applied membership `roster` follows. The first
-    /// replica of a node is that of the system group.
+    /// Creates the duties of a replica that starts with this state machine, whose applied membership `roster` follows.
     pub fn new(
+        shard: ShardId,
         machine: &mut Machine,
         roster: watch::Receiver<Roster>,
         space: &ClusterSpace,
         node: &NodeResources,
     ) -> Duties {
-        match node.system.get() {
-            Some(system) => {
-                Duties::Data(DataDuties::new(system.clone(), machine.reader(), roster).into())
+        match shard {
+            SYSTEM => Duties::System(SystemDuties::new(machine, roster, space, node).into()),
+            _ => {
+                Duties::Data(DataDuties::new(node.system.clone(), machine.reader(), roster).into())
             }
-            None => Duties::System(SystemDuties::new(machine, roster, space, node).into()),
         }
     }
 

@@ -1,6 +1,12 @@
 //! The handle by which a node reaches one of its replicas.
 
-use std::collections::BTreeSet;
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64},
+    },
+};
 
 use super::{applied_log::AppliedEntries, inbox::Inbox, inputs::LocalRequest};
 use crate::{
@@ -33,6 +39,34 @@ pub(crate) struct Shard {
     pub damage: watch::Receiver<Option<String>>,
     pub failure: Failure,
     pub clock: Clock,
+    /// True once the state has had every acknowledged write. Until then it may be of any age, or empty.
+    pub has_caught_up: AtomicBool,
+    /// The greatest revision in any reply. A client that has seen it expects to see it again on this node.
+    pub replied: AtomicU64,
+}
+
+/// The way to a node's replica of the system group, which a repair replaces. Whatever is derived from its state belongs to one
+/// [`Shard`], and must be derived again from the next one.
+#[derive(Clone)]
+pub(crate) struct SystemLink(pub(super) watch::Sender<Option<Arc<Shard>>>);
+
+impl SystemLink {
+    /// Returns the present replica.
+    pub fn get(&self) -> Arc<Shard> {
+        let present = self.0.borrow().clone();
+        present.expect("the replica of the system group is assembled first")
+    }
+
+    /// Returns true if `replica` is the present one.
+    pub fn is(&self, replica: &Arc<Shard>) -> bool {
+        (self.0.borrow().as_ref()).is_some_and(|present| Arc::ptr_eq(present, replica))
+    }
+
+    /// Returns a future that waits until another replica has taken the place of the present one.
+    pub fn replaced(&self) -> impl Future<Output = ()> + use<> {
+        let mut changes = self.0.subscribe();
+        async move { _ = changes.changed().await }
+    }
 }
 
 impl Shard {
@@ -102,6 +136,14 @@ impl Shard {
     /// Returns this node's estimate of the group's log time, in milliseconds.
     pub fn log_time_ms(&self) -> u64 {
         (self.board.log_time_ms(self.clock.now_us())).max(self.reader.log_time_ms())
+    }
+
+    /// Returns the members beside `own`, as of the latest list in the state or the log.
+    pub fn other_members(&self, own: NodeId) -> Vec<NodeId> {
+        let (applied, pending) = (self.roster.borrow(), self.pending_roster.borrow());
+        let latest = std::cmp::max_by_key(pending, applied, |roster| roster.since);
+        let members = latest.membership.members().into_iter();
+        members.filter(|member| *member != own).collect()
     }
 
     /// Returns the status of the replica.

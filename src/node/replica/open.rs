@@ -8,7 +8,6 @@ use super::{
     applier_queue::ApplierQueue,
     budget::Budget,
     commit_notice::CommitNotice,
-    data_shard::SystemLink,
     duties::Duties,
     forwards::Forwards,
     group::RaftGroup,
@@ -95,35 +94,37 @@ impl Pipeline {
         transport: Arc<dyn Transport>,
     ) -> Self {
         let id = recovered.shard;
-        let (replica, applier) = assemble(node, recovered, log, transport);
+        let former = node.system.0.borrow().clone();
+        let rng = replica_rng(node, id, former.is_none());
+        let (replica, applier) = assemble(node, recovered, rng, log, transport);
         let (completions, completed) = channel(COMPLETIONS);
         let (requests, requested) = channel(rare::bound("requests to a replica", REQUESTS, 1));
         let (peers, received) = inbox(node.inbox_bytes.clone());
-        let reader = applier.machine.reader();
-        match node.system.get() {
-            Some(system) => system.reader.attach_shard(id, reader),
-            None => {
-                let _ = node.system.set(SystemLink {
-                    reader,
-                    status: replica.progress.board.clone(),
-                    requests: requests.clone(),
-                });
-            }
+        let handle = Arc::new(Shard {
+            id,
+            requests,
+            peers,
+            board: replica.progress.board.clone(),
+            reader: applier.machine.reader(),
+            roster: applier.roster.subscribe(),
+            pending_roster: replica.log.pending_roster(),
+            low_on_space: replica.space.low_members(),
+            damage: replica.damage.reason(),
+            failure: node.failure.clone(),
+            clock: node.clock.clone(),
+            has_caught_up: false.into(),
+            replied: 0.into(),
+        });
+        match former {
+            Some(system) if id == SYSTEM => handle.reader.inherit_shards(&system.reader),
+            Some(system) => system.reader.attach_shard(id, handle.reader.clone()),
+            None => {}
+        }
+        if id == SYSTEM {
+            node.system.0.send_replace(Some(handle.clone()));
         }
         Pipeline {
-            handle: Arc::new(Shard {
-                id,
-                requests,
-                peers,
-                board: replica.progress.board.clone(),
-                reader: applier.machine.reader(),
-                roster: applier.roster.subscribe(),
-                pending_roster: replica.log.pending_roster(),
-                low_on_space: replica.space.low_members(),
-                damage: replica.damage.reason(),
-                failure: node.failure.clone(),
-                clock: node.clock.clone(),
-            }),
+            handle,
             inputs: Inputs {
                 completions: completed,
                 peers: received,
@@ -143,6 +144,7 @@ impl Pipeline {
             announce: Box::new(move |persist| announce(&outbox, &completions, persist)),
             pin: self.replica.log.pin_report(),
             applied: self.applier.applied.clone(),
+            reader: self.handle.reader.clone(),
         }
     }
 
@@ -177,6 +179,7 @@ impl ReplicaTasks {
 fn assemble(
     node: &NodeResources,
     recovered: RecoveredShard,
+    rng: Rng,
     log: Sender<WriterJob>,
     transport: Arc<dyn Transport>,
 ) -> (Replica, Applier) {
@@ -210,7 +213,6 @@ fn assemble(
     let mut applier = applier(node, &outbox, machine, queued);
     applier.log_base = replaces.is_some().then_some(restored.base.at.index);
 
-    let rng = replica_rng(node, shard);
     let incarnation = rng.fork("incarnation").next_u64();
     let forwards = Forwards::new(incarnation);
     let (since, members) = last_members(&restored.entries).unwrap_or_default();
@@ -252,7 +254,7 @@ fn assemble(
     let (machine, roster) = (&mut applier.machine, applier.roster.subscribe());
     let reports = node.space_reports.clone();
     let space = ClusterSpace::new(config.node, node.space.clone(), reports, now_us);
-    let duties = Duties::new(machine, roster, &space, node);
+    let duties = Duties::new(shard, machine, roster, &space, node);
     let replica = Replica {
         state: machine.reader(),
         budget: Budget::new(config.limits.clone(), node.machines.clone()),
@@ -277,11 +279,11 @@ fn assemble(
 
 /// Returns the randomness of a replica. It differs between two replicas of a shard in one process: the leader would take the
 /// requests of the second one for repetitions of the first one's.
-fn replica_rng(node: &NodeResources, shard: ShardId) -> Rng {
+fn replica_rng(node: &NodeResources, shard: ShardId, is_first: bool) -> Rng {
     let rng = node.rng.fork(&shard_dir(shard));
-    match shard {
-        SYSTEM => rng,
-        _ => rng.fork(&node.starts.fetch_add(1, Ordering::Relaxed).to_string()),
+    match is_first {
+        true => rng,
+        false => rng.fork(&node.starts.fetch_add(1, Ordering::Relaxed).to_string()),
     }
 }
 
@@ -293,8 +295,7 @@ fn applier(
 ) -> Applier {
     Applier {
         roster: watch::channel(applied_roster(&machine, machine.applied())).0,
-        system: (node.system.get())
-            .map_or_else(|| machine.reader(), |system| system.reader.clone()),
+        system: node.system.clone(),
         machine,
         outbox: outbox.clone(),
         resources: TransferResources {

@@ -21,7 +21,7 @@ use crate::{
 
 /// The durable state with which a replica starts.
 pub(crate) struct RecoveredShard {
-    pub(super) shard: ShardId,
+    pub(crate) shard: ShardId,
     pub(super) restored: Restored,
     pub(super) machine: Machine,
     /// The reason for which the state machine is empty, and awaits a snapshot.
@@ -41,7 +41,7 @@ impl RecoveredShard {
         node.findings.unmatched.set(shard, shard != SYSTEM);
         let marks = RepairMarks::new(&node.disk, shard);
         let repair = marks.begin(node.clock.wall_ms()).await?;
-        let restored = match repair.as_ref().map(|repair| repair.cause) {
+        let mut restored = match repair.as_ref().map(|repair| repair.cause) {
             Some(RepairCause::Conflict) => {
                 let membership = last_membership(&restored).clone();
                 store.forget(shard, membership).await?
@@ -49,10 +49,14 @@ impl RecoveredShard {
             _ => restored,
         };
         let is_reopened = !restored.base.membership.is_empty();
-        let restored = match shard {
-            SYSTEM => found(&node.config.founders, restored, store),
-            _ => restored,
-        };
+        // The record would end a log that has entries. The configuration provides the membership at every start.
+        if found(node, shard, &mut restored) && restored.entries.is_empty() {
+            let persist = Persist {
+                reset: Some(restored.base.clone()),
+                ..Persist::default()
+            };
+            store.append(SYSTEM, &persist);
+        }
         let mut recovered = RecoveredShard::beside_log(node, shard, restored, repair).await?;
         recovered.recalled = RecalledLog {
             lost_end: store.former_end(shard),
@@ -75,7 +79,7 @@ impl RecoveredShard {
         Ok(recovered)
     }
 
-    /// Opens a data replica that has stopped for a repair, while the other replicas run. `None` if that needs a start of the node.
+    /// Opens a replica that has stopped for a repair, while the other replicas run. `None` if that needs a start of the node.
     pub(crate) async fn reopen(node: &NodeResources, shard: ShardId) -> Option<Self> {
         let read = node.ask_writer(|done| WriterJob::Read(shard, done));
         let (mut restored, applied) = read.await.ok()?;
@@ -89,6 +93,7 @@ impl RecoveredShard {
             restored = emptied.await.ok()?;
         }
         let is_reopened = !restored.base.membership.is_empty();
+        found(node, shard, &mut restored);
         let recovered = RecoveredShard::beside_log(node, shard, restored, Some(repair));
         let recalled = RecalledLog {
             lost_end: None,
@@ -136,8 +141,16 @@ impl RecoveredShard {
         };
         machine.set_supported(node.config.supported_version);
         if restored.base.at.index == 0 {
+            let own = node.config.node;
             // Only the system group has the names and addresses of nodes.
             let names = match shard {
+                // A sole founder that was renamed is not among the configured ones, and no other member could introduce it.
+                SYSTEM
+                    if node.config.founders.is_empty()
+                        && restored.base.membership.voters == [own].into() =>
+                {
+                    &Members::nameless([own])
+                }
                 SYSTEM => &node.config.founders,
                 _ => &Members::default(),
             };
@@ -208,26 +221,15 @@ async fn open_machine(
     opened.map_err(|error| StartError::Machine { shard, error })
 }
 
-/// Sets the founding membership if the log begins without one. This is the case in a new cluster, and if the
-/// log was corrupted there. A node that joins begins without a membership, and receives it with the log.
-fn found(founders: &Members, restored: Restored, store: &mut LogStore) -> Restored {
-    let Base { at, membership } = &restored.base;
-    if at.index > 0 || !membership.is_empty() || founders.is_empty() {
-        return restored;
+/// Sets the founding membership if the log of the system group begins without one, and returns true then. This is the case in a new
+/// cluster, and if the log was corrupted there. A node that joins begins without a membership, and receives it with the log.
+fn found(node: &NodeResources, shard: ShardId, log: &mut Restored) -> bool {
+    let (Base { at, membership }, founders) = (&mut log.base, &node.config.founders);
+    let is_due = shard == SYSTEM && at.index == 0 && membership.is_empty() && !founders.is_empty();
+    if is_due {
+        *membership = Membership::of_voters(founders.iter().map(|member| member.id));
     }
-    let base = Base {
-        membership: Membership::of_voters(founders.iter().map(|member| member.id)),
-        ..Base::default()
-    };
-    // The record would end a log that has entries. The configuration provides the membership at every start.
-    if restored.entries.is_empty() {
-        let persist = Persist {
-            reset: Some(base.clone()),
-            ..Persist::default()
-        };
-        store.append(SYSTEM, &persist);
-    }
-    Restored { base, ..restored }
+    is_due
 }
 
 /// Returns true if a state that has applied the entries up to `applied` may have other founders than the cluster had.

@@ -1,6 +1,6 @@
 //! The resources that the replicas of a node share. The node's limits hold for all of them together.
 
-use std::sync::{Arc, OnceLock, atomic::AtomicU64};
+use std::sync::{Arc, atomic::AtomicU64};
 
 use crate::{
     env::{
@@ -15,8 +15,7 @@ use crate::{
         log_store::writer::WriterJob,
         pace::ScanPace,
         replica::{
-            data_shard::SystemLink, inbox::InboxBytes, sent_answers::SentAnswers,
-            space::SpaceReports,
+            handle::SystemLink, inbox::InboxBytes, sent_answers::SentAnswers, space::SpaceReports,
         },
     },
     rng::Rng,
@@ -48,10 +47,10 @@ pub(crate) struct NodeResources {
     pub snapshot_pace: ScanPace,
     /// The pace of all verifications.
     pub verification_pace: ScanPace,
-    /// The number of replicas of data shards that this process has started.
+    /// The number of replicas that this process has started, beside its first one.
     pub starts: AtomicU64,
-    /// The replica of the system group, once it is assembled.
-    pub system: OnceLock<SystemLink>,
+    /// The replica of the system group.
+    pub system: SystemLink,
 }
 
 impl NodeResources {
@@ -82,7 +81,7 @@ impl NodeResources {
             inbox_bytes: InboxBytes::default(),
             answers: SentAnswers::default(),
             starts: AtomicU64::new(0),
-            system: OnceLock::new(),
+            system: SystemLink(watch::Sender::new(None)),
         }
     }
 

@@ -1,11 +1,11 @@
-//! The start, the repair and the removal of data shards' replicas, while the node and its other replicas run.
+//! The start, the repair and the removal of a replica, while the node and its other replicas run.
 //!
 //! A start and a removal last beyond a restart of the node (`data_dir/replicas`), and may be repeated. One change is in
 //! progress at a time.
 
 use std::{
     fmt::Display,
-    sync::{Arc, Weak},
+    sync::{Arc, Weak, atomic::Ordering},
 };
 
 use super::Sharding;
@@ -19,6 +19,7 @@ use crate::{
         replica::{
             handle::Shard, open::Pipeline, recovery::RecoveredShard, resources::NodeResources,
         },
+        shard::SYSTEM,
     },
     raft::{Base, Membership},
     types::ShardId,
@@ -86,21 +87,31 @@ impl Sharding {
         recovered: RecoveredShard,
         log: Sender<WriterJob>,
     ) -> Option<Pipeline> {
-        Some(Pipeline::new(&self.node, recovered, log, self.relay()?))
+        let relay = self.relay()?;
+        let transport = match recovered.shard {
+            SYSTEM => relay.direct.clone(),
+            _ => relay,
+        };
+        Some(Pipeline::new(&self.node, recovered, log, transport))
     }
 
     /// Starts a replica that the log writer knows, unless the node has stopped.
     pub(crate) fn start(self: &Arc<Self>, pipeline: Pipeline) {
         let (sharding, handle) = (self.clone(), pipeline.handle.clone());
-        let replica = Arc::downgrade(&handle);
+        let (replica, is_system) = (Arc::downgrade(&handle), handle.id == SYSTEM);
         let restart = move |reason| {
-            if let Some(tasks) = sharding.tasks.lock().as_mut() {
+            if is_system && sharding.data.read().is_empty() {
+                // The node is nothing but this replica.
+                sharding.node.failure.restart(reason);
+            } else if let Some(tasks) = sharding.tasks.lock().as_mut() {
                 tasks.common.spawn(sharding.clone().repair(replica, reason));
             }
         };
         if let Some(tasks) = self.tasks.lock().as_mut() {
             tasks.replicas.insert(handle.id, pipeline.start(restart));
-            self.data.write().insert(handle.id, handle);
+            if !is_system {
+                self.data.write().insert(handle.id, handle);
+            }
         }
     }
 
@@ -117,12 +128,20 @@ impl Sharding {
         if let Some(observer) = &node.observer {
             observer.repairs_replica(replica.id, &reason);
         }
+        replica.has_caught_up.store(false, Ordering::Release);
         self.stop_replica(replica.id).await;
-        node.findings.unmatched.set(replica.id, true);
+        // The data shards may share a history that the system group has lost.
+        let is_in_doubt = |shard: &&ShardId| [**shard, SYSTEM].contains(&replica.id);
+        for shard in self.data.read().keys().filter(is_in_doubt) {
+            node.findings.unmatched.set(*shard, true);
+        }
         if let Some(recovered) = RecoveredShard::reopen(node, replica.id).await
             && self.launch(recovered).await.is_ok()
         {
-            rare::probe("a data shard was repaired while its node ran");
+            rare::probe(match replica.id {
+                SYSTEM => "shard 0 was repaired while the data shards ran",
+                _ => "a data shard was repaired while its node ran",
+            });
             if let Ok(true) = repair_marks::is_unreported(&node.disk).await {
                 node.findings.loss.notify_one();
             }
@@ -134,7 +153,7 @@ impl Sharding {
 
     /// Ends the tasks of a replica. Afterwards it sends no message, and uses no file.
     async fn stop_replica(&self, shard: ShardId) {
-        self.system.reader.detach_shard(shard);
+        self.system().reader.detach_shard(shard);
         let running = (self.tasks.lock().as_mut()).and_then(|it| it.replicas.remove(&shard));
         if let Some(running) = running {
             running.stop().await;

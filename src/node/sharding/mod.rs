@@ -18,9 +18,8 @@ mod remote;
 mod split;
 
 use std::{
-    borrow::Cow,
-    cmp::max_by_key,
     collections::{BTreeMap, BTreeSet},
+    iter::once,
     sync::{
         Arc, OnceLock, Weak,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -53,8 +52,7 @@ use crate::{
 /// The data shards of a node.
 pub struct Sharding {
     node: Arc<NodeResources>,
-    /// The replica of the system group.
-    system: Arc<Shard>,
+
     /// The replicas of data shards.
     data: RwLock<BTreeMap<ShardId, Arc<Shard>>>,
     /// The right to start or remove one of those.
@@ -85,25 +83,20 @@ struct ShardingTasks {
 
 impl Sharding {
     /// Creates the data shards of a node, without replicas. Its tasks keep it alive until [`Self::stop`].
-    pub(super) fn new(
-        node: Arc<NodeResources>,
-        system: Arc<Shard>,
-        transport: Arc<dyn Transport>,
-    ) -> Arc<Sharding> {
+    pub(super) fn new(node: Arc<NodeResources>, transport: Arc<dyn Transport>) -> Arc<Sharding> {
         let (cluster, id) = (node.config.cluster, node.config.node);
         let seed = |label| node.rng.fork(label).next_u64();
         let relay = Arc::new(Relay::new(id, transport));
-        let calls = Arc::new(Calls::new(cluster, id, relay.clone(), seed("calls")));
+        let calls = Calls::new(&node, relay.clone(), seed("calls"));
         let writes = Arc::new(RemoteWrites::new(
             cluster,
             id,
             relay.clone(),
             seed("remote writes"),
         ));
-        calls.connect(&system.reader);
+
         Arc::new(Sharding {
             node,
-            system,
             data: RwLock::default(),
             change_turn: Semaphore::new(1),
             half_removed: Mutex::default(),
@@ -132,7 +125,7 @@ impl Sharding {
         };
         tasks.common.abort();
         tasks.common.join().await;
-        for replica in tasks.replicas.into_values() {
+        for replica in tasks.replicas.into_values().rev() {
             replica.stop().await;
         }
     }
@@ -146,7 +139,8 @@ impl Sharding {
 
     /// Repeats what other nodes have not answered, and watches the links to them. Starts the tasks when the cluster begins to split.
     pub(super) fn tick(self: &Arc<Self>) -> Option<()> {
-        let (system, limits) = (&self.system.reader, &self.node.config.limits);
+        let (replica, limits) = (self.system(), &self.node.config.limits);
+        let system = &replica.reader;
         if self.queries.get().is_none() && system.phase().may_have_shards() {
             let mut tasks = self.tasks.lock();
             let tasks = &mut tasks.as_mut()?.common;
@@ -159,38 +153,32 @@ impl Sharding {
             self.remote_writes.upgrade()?.tick(self.node.clock.now_us());
         }
         let relays = is_sharded && system.cluster_version() >= since::RELAYS;
-        let hub = self.system.board.read().leader.filter(|_| relays);
+        let hub = replica.board.read().leader.filter(|_| relays);
         let relay = self.relay.upgrade()?;
         relay.tick(
             Duration::from_millis(limits.tick_ms),
             hub,
-            self.other_members(),
+            replica.other_members(self.id()),
         );
         (self.node.findings.is_cut_off).store(relay.is_cut_off(), Relaxed);
         Some(())
     }
 
-    /// Returns the other members, as of the latest list in the state or the log.
-    fn other_members(&self) -> Vec<NodeId> {
-        let (applied, pending) = (
-            self.system.roster.borrow(),
-            self.system.pending_roster.borrow(),
-        );
-        let latest = max_by_key(pending, applied, |roster| roster.since);
-        let members = latest.membership.members().into_iter();
-        members.filter(|member| *member != self.id()).collect()
+    /// Returns the replica of the system group.
+    pub(super) fn system(&self) -> Arc<Shard> {
+        self.node.system.get()
     }
 
-    /// Returns this node's replica of a shard. That of the system group is reached without a lock.
-    pub(super) fn replica(&self, shard: ShardId) -> Option<Cow<'_, Arc<Shard>>> {
+    /// Returns this node's replica of a shard.
+    pub(super) fn replica(&self, shard: ShardId) -> Option<Arc<Shard>> {
         match shard {
-            SYSTEM => Some(Cow::Borrowed(&self.system)),
-            _ => self.data.read().get(&shard).cloned().map(Cow::Owned),
+            SYSTEM => Some(self.system()),
+            _ => self.data.read().get(&shard).cloned(),
         }
     }
 
     /// Returns this node's replica of a shard. Errors: it has none.
-    pub(super) fn shard(&self, shard: ShardId) -> Result<Cow<'_, Arc<Shard>>, RequestError> {
+    pub(super) fn shard(&self, shard: ShardId) -> Result<Arc<Shard>, RequestError> {
         let unknown = || RequestError::Invalid(format!("there is no shard {}", shard.0));
         self.replica(shard).ok_or_else(unknown)
     }
@@ -198,8 +186,7 @@ impl Sharding {
     /// Returns all replicas, that of the system group first.
     pub(super) fn replicas(&self) -> Vec<Arc<Shard>> {
         let data = self.data.read();
-        let all = [&self.system].into_iter().chain(data.values());
-        all.cloned().collect()
+        once(self.system()).chain(data.values().cloned()).collect()
     }
 
     /// Returns the transport of the data shards; `None` once the node has stopped.
@@ -207,14 +194,14 @@ impl Sharding {
         self.relay.upgrade()
     }
 
-    /// Has the leader of a data shard commit a command. Waits for a leader until `expires_us`.
+    /// Has the leader of a shard commit a command. Waits for a leader until `expires_us`.
     pub(super) async fn write(
         &self,
         shard: ShardId,
         command: Bytes,
         expires_us: u64,
     ) -> Result<LeaderResult, RequestError> {
-        if self.system.reader.is_remote(shard) {
+        if shard != SYSTEM && self.system().reader.is_remote(shard) {
             return Box::pin(self.write_remote(shard, command, expires_us)).await;
         }
         let replica = self.shard(shard)?;
@@ -232,9 +219,8 @@ impl Sharding {
 
     /// Commits a command in the system group. Returns false if that is not confirmed in time.
     async fn commit(&self, command: ShardCommand, patience: Duration) -> bool {
-        let written = self
-            .system
-            .ask_leader(LeaderRequest::Write(command.encode()), u64::MAX);
+        let system = self.system();
+        let written = system.ask_leader(LeaderRequest::Write(command.encode()), u64::MAX);
         matches!(
             timeout(patience, written).await,
             Ok(Ok(LeaderResult::Applied { .. }))

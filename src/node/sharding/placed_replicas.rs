@@ -27,7 +27,8 @@ const SYSTEM_TIMEOUT: Duration = Duration::from_secs(1);
 impl Sharding {
     /// Returns the shards that this node is to have after a split, and lacks. A new one begins on the nodes of its parent.
     pub(super) fn missing_shards(&self, split: &Split) -> Vec<ShardId> {
-        let roster = self.system.roster.borrow();
+        let system = self.system();
+        let roster = system.roster.borrow();
         let is_learner = roster.membership.learners.contains_key(&self.id());
         drop(roster);
         let placed = self.shards_where(|_, it| it.nodes().contains(&self.id()));
@@ -41,7 +42,7 @@ impl Sharding {
     }
 
     fn shards_where(&self, holds: impl Fn(ShardId, &PlacedShard) -> bool) -> Vec<ShardId> {
-        let found = self.system.reader.with_order(|order| {
+        let found = self.system().reader.with_order(|order| {
             let all = order.placement().shards();
             let found = all.filter(|(shard, placed)| holds(*shard, placed));
             found.map(|(shard, _)| shard).collect()
@@ -69,7 +70,7 @@ impl Sharding {
     /// Tells the system group the zone, unless it knows it. False if that has to be tried again.
     pub(super) async fn announce_zone(&self) -> bool {
         let zone = self.node.options.zone.clone();
-        let is_due = self.system.reader.with_order(|order| {
+        let is_due = self.system().reader.with_order(|order| {
             let placement = order.placement();
             placement.membership().contains(self.id()) && placement.zone(self.id()) != Some(&zone)
         });
@@ -89,7 +90,7 @@ impl Sharding {
         sleep(self.election_timeout() * LINGER_TIMEOUTS).await;
         for shard in surplus {
             // This node may be applying old entries, after which the shard has returned to it.
-            let Ok(Ok(())) = timeout(SYSTEM_TIMEOUT, self.system.catch_up()).await else {
+            let Ok(Ok(())) = timeout(SYSTEM_TIMEOUT, self.system().catch_up()).await else {
                 return Ok(false);
             };
             if self.surplus_shards().contains(&shard) {

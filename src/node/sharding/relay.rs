@@ -28,7 +28,8 @@ const SILENCE: Duration = Duration::from_millis(1_500);
 /// The transport of the data shards.
 pub(crate) struct Relay {
     node: NodeId,
-    direct: Arc<dyn Transport>,
+    /// The transport that relays nothing.
+    pub direct: Arc<dyn Transport>,
     links: RwLock<LinkTable>,
 }
 

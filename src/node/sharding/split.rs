@@ -14,7 +14,7 @@ use super::Sharding;
 use crate::{
     env::{
         Disk, DiskResult, rare,
-        task::{sleep, timeout},
+        task::{select, sleep, timeout},
     },
     machine::{ShardCommand, ShardPhase, ShardSeeds, SlotMap, Snapshot, since},
     node::{
@@ -79,7 +79,8 @@ impl Sharding {
     pub(super) async fn keep_shards(self: Arc<Self>) {
         let mut progress = SplitProgress::default();
         loop {
-            let reader = &self.system.reader;
+            let (replaced, system) = (self.node.system.replaced(), self.system());
+            let reader = &system.reader;
             let (changed, phase) = (reader.placement_changed(), reader.phase());
             let tick = Duration::from_millis(self.node.config.limits.tick_ms);
             let is_complete = Box::pin(async {
@@ -92,11 +93,19 @@ impl Sharding {
                 // What stays is discarded by the next attempt.
                 let _ = progress.abandon(&self).await;
             }
-            match (is_complete, phase) {
-                (Err(_), _) => sleep(RETRY_PAUSE).await,
-                (Ok(_), ShardPhase::Whole) => reader.leaves(phase).await,
-                (Ok(true), _) => changed.await,
-                (Ok(false), _) => _ = timeout(tick, reader.leaves(phase)).await,
+            let is_due = async {
+                match (is_complete, phase) {
+                    (Err(_), _) => sleep(RETRY_PAUSE).await,
+                    (Ok(_), ShardPhase::Whole) => reader.leaves(phase).await,
+                    (Ok(true), _) => changed.await,
+                    (Ok(false), _) => _ = timeout(tick, reader.leaves(phase)).await,
+                }
+            };
+            select! {
+                biased;
+                // The copies are of a state that was wrong.
+                () = replaced => drop(progress.abandon(&self).await),
+                () = is_due => {}
             }
         }
     }
@@ -359,7 +368,7 @@ impl Sharding {
 
     /// Returns the last split; `None` if there is none, or the first one was cancelled.
     fn last_split(&self) -> Option<Split> {
-        let system = &self.system.reader;
+        let system = &self.system().reader;
         let ordered = system.with_order(|order| match order.next_map() {
             Some(next) => (next.clone(), SplitStage::Copying),
             None if order.has_founded_shards() => (order.map().clone(), SplitStage::Founded),
@@ -376,7 +385,7 @@ impl Sharding {
 
     /// Returns true unless a data shard lacks a leader. It could not hand its keys over, and the split could not be cancelled any more.
     async fn has_leaders_of_parents(&self) -> bool {
-        let system = &self.system.reader;
+        let system = &self.system().reader;
         for shard in system.with_map(SlotMap::all).unwrap_or_default().iter() {
             if !self.finds_leader(shard, self.election_timeout()).await {
                 return false;
@@ -387,7 +396,8 @@ impl Sharding {
 
     /// Returns true if a learner is to take the place of a voter. That voter is lost, and its successor waits for the split.
     fn is_replacing_a_voter(&self) -> bool {
-        let roster = self.system.roster.borrow();
+        let system = self.system();
+        let roster = system.roster.borrow();
         let mut aims = roster.membership.learners.values();
         aims.any(|aim| aim.replaces().is_some())
     }
@@ -399,7 +409,7 @@ impl Sharding {
         let common = reported
             .unwrap_or(u32::MAX)
             .min(self.node.config.supported_version);
-        (self.system.reader.cluster_version() + 1..=common).contains(&since::REBUILDS)
+        (self.system().reader.cluster_version() + 1..=common).contains(&since::REBUILDS)
             && !rare::buggify("split before the version rises")
     }
 }

@@ -266,8 +266,7 @@ impl<'a> UnitEvaluator<'a> {
         let keys = self.wanted_keys();
         let (kvs, settings, has_deadlines) = match self.consistency {
             Consistency::Stale(_) if keys.is_empty() => {
-                gateway.await_local_state(context).await?;
-                (Vec::new(), gateway.settings(), false)
+                (Vec::new(), gateway.recent_settings(context).await?, false)
             }
             consistency => {
                 let read = gateway.read_keys_within(&keys, consistency, context, &mut admit);

@@ -49,11 +49,15 @@ impl App {
     ) -> HttpResult<Caller> {
         let authorization = authorization.as_ref().map(HeaderValue::as_bytes);
         let basic = authorization.and_then(|value| value.strip_prefix(b"Basic "));
-        if basic.is_some() {
-            self.gateway.await_local_state(&context).await?;
-        }
         // A cluster without users serves clients that send a password.
-        if let Some(basic) = basic.filter(|_| self.gateway.settings().auth.is_enabled()) {
+        if let Some(basic) = basic
+            && self
+                .gateway
+                .recent_settings(&context)
+                .await?
+                .auth
+                .is_enabled()
+        {
             let (name, password) = name_and_password(basic)
                 .ok_or_else(|| HttpError::bad_request("invalid user name and password"))?;
             let user = self.auth.login(&name, password, &context).await?;

@@ -160,6 +160,35 @@ async fn make_diverge(cluster: &Cluster, index: u64) -> String {
 }
 
 #[tokio::test]
+async fn shard_0_is_repaired_while_the_data_shards_of_its_node_run() {
+    let cluster = Cluster::new(3, Limits::test_min()).await;
+    let (host, gateway) = (cluster.net.nodes.lock()[&NodeId(3)].clone(), cluster.at(3));
+    write(gateway, "k", "before").await;
+    gateway.split(2, &gateway.context(PATIENCE)).await.unwrap();
+    while host.status().shards.len() < 3 {
+        write_with_retries(gateway, "k", "split").await;
+    }
+    let readers = [0, 1, 2].map(|shard| host.stale(ShardId(shard)).unwrap());
+    let index = (host.status().shards[0].raft.applied / 64 + 2) * 64;
+    send_state_hash(&host, 1, index, 1);
+    send_state_hash(&host, 2, index, 1);
+    while !readers[0].is_gone() {
+        write_with_retries(cluster.at(1), "k", "during").await;
+        assert!(
+            host.status().shards[0].raft.applied < index + 10_000,
+            "it is not repaired"
+        );
+    }
+    write_with_retries(cluster.at(1), "k", "after").await;
+    assert_eq!(value(gateway, "k").await.as_deref(), Some("after"));
+    write_with_retries(gateway, "k", "through it").await;
+    assert_eq!(readers.map(|it| it.is_gone()), [true, false, false]);
+    assert_eq!(host.failure().reason(), None);
+    let evidence = cluster.disks[&NodeId(3)].contents("evidence/REASON-0");
+    assert!(String::from_utf8(evidence).unwrap().contains("after entry"));
+}
+
+#[tokio::test]
 async fn a_diverged_replica_is_repaired_twice_a_day() {
     let mut cluster = Cluster::new(3, Limits::test_min()).await;
     let host = cluster.net.nodes.lock()[&NodeId(3)].clone();

@@ -20,7 +20,7 @@ pub use matrix::{StateTransition, TransitionMatrix};
 pub use observer::CoverageObserver;
 
 /// All rare events that must occur.
-pub const PROBES: [&str; 139] = [
+pub const PROBES: &[&str] = &[
     "a client succeeded after a retry",
     "a cluster served while a link stayed cut",
     "a cluster was idle for hours",
@@ -31,6 +31,7 @@ pub const PROBES: [&str; 139] = [
     "a follower truncated its log",
     "a damaged state machine was replaced by a snapshot",
     "a data shard was repaired while its node ran",
+    "shard 0 was repaired while the data shards ran",
     "a majority served beside a fault that never ended",
     "a node started again within its process",
     "a foreign client was accepted as a peer",

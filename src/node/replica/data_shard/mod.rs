@@ -8,13 +8,14 @@ mod members;
 mod order_check;
 mod sequencer;
 
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use bytes::Bytes;
 
 use self::sequencer::Sequencer;
 use super::{
     group::RaftGroup,
+    handle::{Shard, SystemLink},
     inputs::LocalRequest,
     proposer::{Proposer, RequestStep},
 };
@@ -22,10 +23,9 @@ use crate::{
     cluster::Roster,
     env::{
         rare,
-        task::{Sender, oneshot, watch},
+        task::{oneshot, watch},
     },
     machine::{Reader, ShardCommand, ShardOrder, ShardPlace, ShardReport},
-    node::status::StatusCell,
     raft::{Membership, MembershipChange, PeerState, ReplicaStatus},
     rpc::{LeaderRequest, LeaderResult},
     types::{NodeId, Term},
@@ -39,14 +39,6 @@ const SYSTEM_TIMEOUTS: u32 = 4;
 const BALANCE_TIMEOUTS: usize = 40;
 const BALANCE_DOUBLINGS_MAX: u32 = 4;
 
-/// The way from a data shard to the replica of the system group on its node.
-#[derive(Clone)]
-pub(crate) struct SystemLink {
-    pub reader: Reader,
-    pub status: StatusCell,
-    pub requests: Sender<LocalRequest>,
-}
-
 /// The number of times that a leader without the system group gives its shard up promptly.
 const PROMPT_HANDOVERS: u32 = 2;
 
@@ -56,7 +48,9 @@ const DOUBLINGS_MAX: u32 = 5;
 /// The state of these duties in one replica.
 pub(super) struct DataDuties {
     pub sequencer: Sequencer,
-    system: SystemLink,
+    link: SystemLink,
+    /// The replica of the system group that these duties follow.
+    system: Arc<Shard>,
     /// Reads the applied state of the shard.
     reader: Reader,
     /// The applied membership of the shard.
@@ -75,28 +69,28 @@ pub(super) struct DataDuties {
     yielded: Term,
 }
 
-impl SystemLink {
-    /// Returns the request that commits a command in the system group, and the receiver of its result.
-    fn request(
-        group: &RaftGroup,
-        command: &ShardCommand,
-    ) -> (LocalRequest, oneshot::Receiver<LeaderResult>) {
-        let (waiter, result) = oneshot::channel();
-        let request = LocalRequest::Leader {
-            request: LeaderRequest::Write(command.encode()),
-            waiter,
-            arrived_us: group.now_us(),
-            expires_us: u64::MAX,
-        };
-        (request, result)
-    }
+/// Returns the request that commits a command in the system group, and the receiver of its result.
+fn system_request(
+    group: &RaftGroup,
+    command: &ShardCommand,
+) -> (LocalRequest, oneshot::Receiver<LeaderResult>) {
+    let (waiter, result) = oneshot::channel();
+    let request = LocalRequest::Leader {
+        request: LeaderRequest::Write(command.encode()),
+        waiter,
+        arrived_us: group.now_us(),
+        expires_us: u64::MAX,
+    };
+    (request, result)
 }
 
 impl DataDuties {
     /// Creates the duties of a replica that starts.
-    pub fn new(system: SystemLink, reader: Reader, roster: watch::Receiver<Roster>) -> Self {
+    pub fn new(link: SystemLink, reader: Reader, roster: watch::Receiver<Roster>) -> Self {
+        let system = link.get();
         DataDuties {
             sequencer: Sequencer::new(system.clone(), reader.clone()),
+            link,
             system,
             reader,
             roster,
@@ -124,6 +118,12 @@ impl DataDuties {
 
     /// Proposes the requests and directives whose turn has come.
     pub fn before_ready(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) {
+        if !self.link.is(&self.system) {
+            self.system = self.link.get();
+            self.sequencer.follow_system(group, self.system.clone());
+            // This node cannot order any request until its repair is complete. An error means that it does not lead.
+            let _ = group.raft.transfer_leadership(None);
+        }
         // A new replica does not wait for a tick: it would find the first message of a later epoch implausible.
         if group.raft.commit() == 0 {
             self.follow_epoch(group);
@@ -149,13 +149,13 @@ impl DataDuties {
     /// Performs the duties that are due, if this replica leads a part of the keyspace.
     pub fn tick(&mut self, group: &mut RaftGroup) {
         self.follow_epoch(group);
-        let is_stalled = self.system.status.read().is_stalled;
+        let is_stalled = self.system.board.read().is_stalled;
         self.stalled_ticks = if is_stalled {
             self.stalled_ticks + 1
         } else {
             0
         };
-        if !is_stalled && self.system.status.leaderless_since_us().is_none() {
+        if !is_stalled && self.system.board.leaderless_since_us().is_none() {
             self.vain_handovers = 0;
         }
         let Some(proposed) = self.sequencer.proposed() else {
@@ -216,7 +216,7 @@ impl DataDuties {
     fn is_cut_off(&mut self, group: &RaftGroup) -> bool {
         let ticks = u64::from(SYSTEM_TIMEOUTS * group.limits.election_ticks);
         let patience_us = ticks * group.limits.tick_ms * 1_000;
-        let leaderless_since_us = self.system.status.leaderless_since_us();
+        let leaderless_since_us = self.system.board.leaderless_since_us();
         let lacks_leader = leaderless_since_us.is_some_and(|us| us + patience_us < group.now_us());
         let lacks_leader = lacks_leader || group.findings.is_cut_off.load(Relaxed);
         let doublings = self.vain_handovers.saturating_sub(PROMPT_HANDOVERS);
@@ -245,7 +245,7 @@ impl DataDuties {
         }) == Some(true)
         {
             let command = ShardCommand::Report(shard, report);
-            let (request, result) = SystemLink::request(group, &command);
+            let (request, result) = system_request(group, &command);
             if self.system.requests.try_send(request).is_ok() {
                 self.report = Some((result, SYSTEM_TIMEOUTS * group.limits.election_ticks));
             }

@@ -10,7 +10,6 @@
 //! A leader that has been deposed without knowing it also lacks reported revisions. So that finding counts only after the leader
 //! has committed a later entry.
 
-use super::SystemLink;
 use crate::{
     machine::{Reader, ShardOrder},
     node::replica::group::RaftGroup,
@@ -35,7 +34,7 @@ impl OrderCheck {
     pub fn check(
         &mut self,
         group: &RaftGroup,
-        system: &SystemLink,
+        system: &Reader,
         state: &Reader,
         proposed: Revision,
     ) {
@@ -47,8 +46,7 @@ impl OrderCheck {
             let is_begun = epoch.is_none_or(|it| state.revision() >= it.revision);
             is_begun.then(|| (order.applied(shard) > proposed, order.is_behind(shard)))
         };
-        let Some((lacks_reported, is_ahead)) =
-            system.reader.with_order_of(shard, compare).flatten()
+        let Some((lacks_reported, is_ahead)) = system.with_order_of(shard, compare).flatten()
         else {
             return;
         };

@@ -9,11 +9,11 @@
 //! * Nothing is proposed from an undecided reservation on.
 //! * A replica of an earlier epoch proposes nothing once its node knows of the later one.
 
-use std::{collections::VecDeque, future::pending, pin::Pin, time::Duration};
+use std::{collections::VecDeque, future::pending, pin::Pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 
-use super::{SYSTEM_TIMEOUTS, SystemLink, is_of_epoch, order_check::OrderCheck};
+use super::{SYSTEM_TIMEOUTS, is_of_epoch, order_check::OrderCheck, system_request};
 use crate::{
     env::{
         rare,
@@ -23,6 +23,7 @@ use crate::{
     node::{
         replica::{
             group::RaftGroup,
+            handle::Shard,
             proposer::{Proposer, RequestStep, TOO_LARGE},
         },
         waiter::Waiter,
@@ -36,7 +37,7 @@ const REQUESTS_MAX: usize = 16_384;
 
 /// The requests of a data shard between their arrival and their proposal.
 pub(in crate::replica) struct Sequencer {
-    system: SystemLink,
+    system: Arc<Shard>,
     directives: watch::Receiver<()>,
     /// Reads the applied state of the shard.
     reader: Reader,
@@ -78,7 +79,7 @@ struct Allocation {
 
 impl Sequencer {
     /// Creates the sequencer of a replica that starts.
-    pub fn new(system: SystemLink, reader: Reader) -> Self {
+    pub fn new(system: Arc<Shard>, reader: Reader) -> Self {
         Sequencer {
             directives: system.reader.directives(),
             system,
@@ -150,7 +151,7 @@ impl Sequencer {
             self.proposed = self.is_ordered().then(|| self.reader.revision());
         }
         if let Some(proposed) = self.proposed {
-            (self.order_check).check(group, &self.system, &self.reader, proposed);
+            (self.order_check).check(group, &self.system.reader, &self.reader, proposed);
         }
         if let Some(allocation) = self.allocation.take_if(|it| it.result.is_some()) {
             self.assign(group, allocation);
@@ -167,12 +168,23 @@ impl Sequencer {
         if std::mem::replace(&mut self.term, term) == term {
             return;
         }
+        self.refuse_all(group, "the leader changed");
+        self.proposed = None;
+    }
+
+    /// Continues with another replica of the system group. It may not know the directives before the allocated revisions yet.
+    pub fn follow_system(&mut self, group: &RaftGroup, system: Arc<Shard>) {
+        self.refuse_all(group, "shard 0 is being repaired on the node of the leader");
+        (self.directives, self.system) = (system.reader.directives(), system);
+    }
+
+    fn refuse_all(&mut self, group: &RaftGroup, reason: &'static str) {
         let allocating = self.allocation.take().into_iter().flat_map(|it| it.writes);
         let allocated = self.allocated.drain(..).map(|(.., write)| write);
         for write in allocated.chain(allocating).chain(self.arrived.drain(..)) {
-            group.refuse(write.waiter, "the leader changed");
+            group.refuse(write.waiter, reason);
         }
-        (self.proposed, self.load, self.has_timed_out) = (None, (0, 0), false);
+        (self.load, self.has_timed_out) = ((0, 0), false);
         self.order_check = OrderCheck::default();
     }
 
@@ -188,8 +200,7 @@ impl Sequencer {
             count,
             applied: self.reader.revision(),
         };
-        let (system, (request, result)) =
-            (self.system.clone(), SystemLink::request(group, &command));
+        let (system, (request, result)) = (self.system.clone(), system_request(group, &command));
         let above = system.reader.with_order(ShardOrder::revision).unwrap_or(0);
         let committed = async move {
             system.requests.send(request).await.ok()?;

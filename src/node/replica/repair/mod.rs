@@ -10,7 +10,7 @@
 //! | the log is damaged or has lost its end | the start | `log_store/salvage`, `log_store/damaged_log` |
 //!
 //! The first four have one repair, which concerns one shard (`data_dir/repair_marks`). The replica is marked and starts
-//! again: that of a data shard alone (`sharding/data_replicas`), that of shard 0 with its node. The state is
+//! again, alone (`sharding/data_replicas`); a node without data shards starts again as a whole. The state is
 //! moved aside, and a snapshot replaces it. Term, vote and entries stay, so the replica keeps voting; only a log that contradicts a
 //! majority is discarded. The third repair of a shard within a day stops the node, because its machine is suspect.
 //!

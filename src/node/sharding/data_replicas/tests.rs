@@ -39,12 +39,16 @@ fn limits() -> Limits {
 }
 
 async fn start(disk: &MemDisk) -> Result<Node, StartError> {
+    start_with(disk, Members::nameless([NODE])).await
+}
+
+async fn start_with(disk: &MemDisk, founders: Members) -> Result<Node, StartError> {
     let config = NodeConfig {
         cluster: 1,
         node: NODE,
         name: "n1".into(),
         data_dir_id: 1,
-        founders: Members::nameless([NODE]),
+        founders,
         returns: false,
         history: HistoryLimit::Forever,
         supported_version: VERSION,
@@ -123,6 +127,17 @@ async fn all_shards_serve_on_one_node_and_come_back_after_a_power_loss() {
     for shard in (0..=64).map(ShardId) {
         assert_eq!(count(&node, shard).await, shard.0.min(1) as usize);
     }
+}
+
+#[tokio::test]
+async fn a_sole_founder_stays_listed_if_its_configuration_has_forgotten_it() {
+    let disk = MemDisk::new();
+    start(&disk).await.unwrap().stop();
+    let node = start_with(&disk.restart(), Members::default())
+        .await
+        .unwrap();
+    let roster = node.roster(ShardId(0)).unwrap();
+    assert!(roster.borrow().members.get(NODE).is_some());
 }
 
 #[tokio::test]

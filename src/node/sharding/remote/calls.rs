@@ -4,7 +4,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, OnceLock},
+    sync::Arc,
 };
 
 use parking_lot::Mutex;
@@ -12,9 +12,9 @@ use parking_lot::Mutex;
 use crate::{
     env::{Transport, rare, task::oneshot},
     machine::{
-        CallBody, PlacedShard, Reader, RemoteReplicas, SentQuery, ShardAnswer, ShardCall,
-        ShardQuery,
+        CallBody, PlacedShard, RemoteReplicas, SentQuery, ShardAnswer, ShardCall, ShardQuery,
     },
+    node::replica::{handle::SystemLink, resources::NodeResources},
     rpc::encode_call,
     types::{NodeId, ShardId},
 };
@@ -28,7 +28,7 @@ pub(crate) struct Calls {
     node: NodeId,
     transport: Arc<dyn Transport>,
     /// Reads the placement.
-    system: OnceLock<Reader>,
+    system: SystemLink,
     table: Arc<Mutex<CallTable>>,
 }
 
@@ -89,25 +89,22 @@ impl Holders {
 }
 
 impl Calls {
-    /// Creates the calls of a process. Their ids follow from `seed`, which must differ between two starts of a node.
-    pub fn new(cluster: u64, node: NodeId, transport: Arc<dyn Transport>, seed: u64) -> Calls {
+    /// Creates the calls of a process, for the readers of its system group. Their ids follow from `seed`, which must differ between two starts of a node.
+    pub fn new(node: &NodeResources, transport: Arc<dyn Transport>, seed: u64) -> Arc<Calls> {
         let table = CallTable {
             last: seed >> 8,
             ..CallTable::default()
         };
-        Calls {
-            cluster,
-            node,
+        let calls = Arc::new(Calls {
+            cluster: node.config.cluster,
+            node: node.config.node,
             transport,
-            system: OnceLock::new(),
+            system: node.system.clone(),
             table: Arc::new(table.into()),
-        }
-    }
-
-    /// Serves the readers of the system group from now on.
-    pub fn connect(self: &Arc<Self>, system: &Reader) {
-        let _ = self.system.set(system.clone());
-        system.connect_shards(self.node, Arc::<Calls>::downgrade(self));
+        });
+        let remote = Arc::<Calls>::downgrade(&calls);
+        node.system.get().reader.connect_shards(calls.node, remote);
+        calls
     }
 
     /// Sends a query or an answer once.
@@ -133,8 +130,8 @@ impl Calls {
         };
         // The caller may be giving up.
         let _ = pending.waiter.send((from, answer));
-        if let Some(system) = self.system.get().filter(|_| is_for_feed) {
-            system.resolve();
+        if is_for_feed {
+            self.system.get().reader.resolve();
         }
     }
 
@@ -152,7 +149,7 @@ impl Calls {
             self.send(node, call);
             return Some(());
         }
-        let holders = (self.system.get()?).with_order(|order| {
+        let holders = self.system.get().reader.with_order(|order| {
             Holders::of(order.placement().shard(call.shard), self.node, call)
         })?;
         let asked = self.table.lock().choose(call.id, &holders)?;

@@ -144,7 +144,8 @@ impl Sharding {
         if member == self.id() {
             return self.replica_state(shard);
         }
-        let asked = (self.system.reader).ask_shard(shard, ShardQuery::Replica(member));
+        let system = self.system();
+        let asked = system.reader.ask_shard(shard, ShardQuery::Replica(member));
         match timeout(self.election_timeout() * WAIT_TIMEOUTS, asked)
             .await
             .ok()??

@@ -220,7 +220,7 @@ impl Sharding {
             }
         }
         if let Some(tag) = tag {
-            let (system, query) = (&self.system, ShardQuery::Trace { after, term, tag });
+            let (system, query) = (self.system(), ShardQuery::Trace { after, term, tag });
             if let Some((_, ShardAnswer::IsLost(true))) =
                 system.reader.ask_shard(shard, query).await
             {
@@ -248,7 +248,7 @@ impl Sharding {
 
     /// Asks the other nodes for the leader of a shard that exists, until it answers. `None` if this node has got a replica.
     async fn ask_for_leader(&self, shard: ShardId) -> Option<(NodeId, ShardLeader)> {
-        let system = &self.system.reader;
+        let system = &self.system().reader;
         match system.ask_shard(shard, ShardQuery::Leader).await? {
             (node, ShardAnswer::Leader(leader)) => Some((node, leader)),
             _ => None,
@@ -257,14 +257,14 @@ impl Sharding {
 
     /// Returns the leader of a data shard that this node does not serve, if it answers within an election timeout.
     pub async fn remote_leader(&self, shard: ShardId) -> Option<(NodeId, ShardLeader)> {
-        (self.system.reader.is_remote(shard)).then_some(())?;
+        (self.system().reader.is_remote(shard)).then_some(())?;
         let asked = timeout(self.election_timeout(), self.ask_for_leader(shard));
         asked.await.ok()?
     }
 
     /// Returns true if the leader of a data shard is known, or answers in time from another node. All callers share one query.
     pub async fn finds_leader(&self, shard: ShardId, patience: Duration) -> bool {
-        if !self.system.reader.is_remote(shard) {
+        if !self.system().reader.is_remote(shard) {
             return self
                 .replica(shard)
                 .is_some_and(|it| it.board.read().leader.is_some());

@@ -31,8 +31,7 @@ pub fn data_stays_in_its_directory_under_any_name(site: &Site) {
     let a = Place::new("a");
     let first = site.serve(&a, "--data-dir=one");
     site.insist(&a.client, "put key value");
-    // There are leases once the member has introduced itself. Until then only its first flags list it.
-    site.insist(&a.client, "lease grant 100");
+
     drop(first);
     let other = site.serve(&a, "--data-dir=two");
     assert_eq!(site.insist(&a.client, "get key"), "");
