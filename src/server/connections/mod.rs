@@ -23,6 +23,7 @@
 //! ten a minute for each port. A connection that just ends, as that of a probe does, is not refused.
 
 mod authority;
+mod body_failure;
 mod coalescing;
 mod files;
 mod http;
@@ -71,6 +72,7 @@ use crate::{
 };
 
 pub(super) use self::{
+    body_failure::BodyFailure,
     files::{FileShares, nodes_of_process},
     http::is_grpc,
     http2::Http2Settings,

@@ -1,7 +1,5 @@
 //! Requests for one key. The body is the value, the ETag the revision.
 
-use std::{error::Error, io};
-
 use axum::{
     Extension, Json,
     body::Body,
@@ -22,7 +20,8 @@ use super::{
 };
 use crate::{
     api::request::add_staleness,
-    gateway::{GatewayError, WriteReply},
+    connections::BodyFailure,
+    gateway::WriteReply,
     machine::{Caller, KeyRange, KeyValue, Op, OpResult, Query, Txn},
     tls::explain,
     types::Revision,
@@ -91,14 +90,12 @@ pub(super) async fn put(
     }
 }
 
-/// Returns the error of a body that was refused, or has not arrived in time.
+/// Returns the error of a body that has not arrived.
 fn unreceived(error: axum::Error) -> HttpError {
-    let mut causes = std::iter::successors(error.source(), |cause| (*cause).source());
-    let refusal =
-        causes.find_map(|cause| cause.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref());
-    match refusal {
-        Some(refusal @ GatewayError::Unavailable(_)) => refusal.clone().into(),
-        _ => HttpError::new(StatusCode::REQUEST_TIMEOUT, explain(&error)),
+    match BodyFailure::of(&error) {
+        BodyFailure::Late => HttpError::new(StatusCode::REQUEST_TIMEOUT, explain(&error)),
+        BodyFailure::Refused(refusal) => refusal.into(),
+        BodyFailure::Malformed => HttpError::bad_request(explain(&error)),
     }
 }
 

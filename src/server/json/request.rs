@@ -1,7 +1,5 @@
 //! The body of a JSON request, admitted like a gRPC message before it is parsed.
 
-use std::{error::Error as _, io};
-
 use axum::body::Body;
 use bytes::Bytes;
 use http_body_util::BodyExt;
@@ -12,9 +10,8 @@ use tonic::Status;
 use super::methods::JsonMethod;
 use crate::{
     api::{etcd::InvalidRequest, grpc::errors},
-    connections::UNCOUNTED_BYTES,
+    connections::{BodyFailure, UNCOUNTED_BYTES},
     dispatch::GrpcServices,
-    gateway::GatewayError,
     messages::{MessageAdmission, fields_max, too_large},
     tls::explain,
 };
@@ -197,19 +194,11 @@ impl JsonBody {
     }
 }
 
-/// Returns the error of a body that has not arrived. If it was late, or refused for lack of memory, the same request may succeed later.
+/// Returns the error of a body that has not arrived.
 fn unreceived(error: axum::Error) -> Status {
-    let is_temporary = |cause: &io::Error| {
-        cause.kind() == io::ErrorKind::TimedOut
-            || cause.get_ref().is_some_and(|it| it.is::<GatewayError>())
-    };
-    let causes = std::iter::successors(error.source(), |cause| (*cause).source());
-    match causes
-        .filter_map(|cause| cause.downcast_ref())
-        .any(is_temporary)
-    {
-        true => Status::unavailable(explain(&error)),
-        false => Status::invalid_argument(explain(&error)),
+    match BodyFailure::of(&error) {
+        BodyFailure::Late | BodyFailure::Refused(_) => Status::unavailable(explain(&error)),
+        BodyFailure::Malformed => Status::invalid_argument(explain(&error)),
     }
 }
 

@@ -103,20 +103,29 @@ async fn a_missing_body_does_not_delay_shutdown() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_json_request_may_be_repeated_if_its_body_is_late_and_not_if_it_is_malformed() {
+async fn an_http_request_may_be_repeated_if_its_body_is_late_and_not_if_it_is_malformed() {
     let cluster = Cluster::start("late-json", 1);
     cluster.leader().await;
-    for (rest, status) in [
-        ("content-length: 30\r\n\r\n{\"key\":", b"HTTP/1.1 503"),
-        ("transfer-encoding: chunked\r\n\r\nzz\r\n", b"HTTP/1.1 400"),
-    ] {
-        let request = format!("POST /v3/kv/put HTTP/1.1\r\nhost: a\r\n{rest}");
-        let mut stream = begin(cluster.address(0), request.as_bytes());
+    let late = "content-length: 30\r\n\r\n{\"key\":";
+    let malformed = "transfer-encoding: chunked\r\n\r\nzz\r\n";
+    // All begin at once, so that the late ones share the wait.
+    let begun = [
+        ("POST /v3/kv/put", late, b"HTTP/1.1 503"),
+        ("POST /v3/kv/put", malformed, b"HTTP/1.1 400"),
+        ("PUT /v1/kv/a", late, b"HTTP/1.1 408"),
+        ("PUT /v1/kv/a", malformed, b"HTTP/1.1 400"),
+    ]
+    .map(|(target, rest, status)| {
+        let request = format!("{target} HTTP/1.1\r\nhost: a\r\n{rest}");
+        let stream = begin(cluster.address(0), request.as_bytes());
+        (request, stream, status)
+    });
+    for (request, mut stream, status) in begun {
         stream
             .set_read_timeout(Some(Duration::from_secs(30)))
             .unwrap();
         let mut answer = [0; 12];
         stream.read_exact(&mut answer).unwrap();
-        assert_eq!(&answer, status, "{rest}");
+        assert_eq!(&answer, status, "{request}");
     }
 }
