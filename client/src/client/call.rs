@@ -285,6 +285,8 @@ impl Client {
         let failures = failures
             .map(|(index, reason)| format!("{}: {reason}", self.connections.address(*index)));
         let failures = failures.collect::<Vec<_>>().join("; ");
+        // The error states the outcome of the whole call. A server states that of one attempt.
+        let failures = failures.replace("the outcome is unknown: ", "");
         match state.doubt {
             true => ClientError::Unknown { failures },
             false => ClientError::Unavailable { failures },

@@ -45,6 +45,8 @@ enum Reaction {
     NotDone,
     /// Unavailable, but without the mark that nothing was done.
     Unmarked,
+    /// Unavailable, with a message that calls the outcome unknown.
+    Unknown,
     Invalid,
     Silent,
 }
@@ -76,6 +78,7 @@ impl FakeServer {
             })),
             Reaction::NotDone => Err(not_done(Status::unavailable("no leader"))),
             Reaction::Unmarked => Err(Status::unavailable("gone")),
+            Reaction::Unknown => Err(Status::unavailable("the outcome is unknown: no leader")),
             Reaction::Invalid => Err(not_done(Status::invalid_argument("too large"))),
             Reaction::Silent => {
                 sleep(10 * TIMEOUT).await;
@@ -303,6 +306,16 @@ async fn without_an_identity_a_write_of_unknown_outcome_is_not_retried() {
     setup.client.endpoint = 0;
     setup.client.get(key(), false).await.unwrap();
     assert_eq!(setup.servers[1].seen().len(), 1);
+}
+
+#[tokio::test]
+async fn an_error_says_once_that_the_outcome_is_unknown() {
+    let mut setup = setup(&[&[Reaction::Unknown]], TIMEOUT).await;
+    setup.client = setup.client.without_identity();
+    let error = setup.client.put(key(), key()).await.unwrap_err();
+    let text = error.to_string();
+    assert_eq!(text.matches("the outcome is unknown").count(), 1, "{text}");
+    assert!(text.contains("no leader"), "{text}");
 }
 
 #[tokio::test]
