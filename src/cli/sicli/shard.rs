@@ -235,24 +235,12 @@ async fn split(client: &mut Client, shards: u32) -> Result<ShardMap, CommandErro
             bar.finish();
             return Ok(map);
         }
-        bar.set_position(map.copied_bytes);
-        // Not by further requests for the split, which would undo a cancellation.
-        let mut map = map;
-        let mut leaderless_polls = 0;
-        while map.splitting_into == shards {
-            let stuck = map.groups.iter().find(|it| it.leader == 0);
-            leaderless_polls = stuck.map_or(0, |_| leaderless_polls + 1);
-            if let Some(shard) = stuck.filter(|_| leaderless_polls > LEADERLESS_POLLS_MAX) {
-                return Err(CommandError::unknown(format!(
-                    "shard {} has no leader, so the split waits: start a majority of the members {}, and it continues; or end it with `sicli shard cancel`",
-                    shard.id,
-                    id_list(&shard.voters)
-                )));
-            }
-            sleep(POLL_INTERVAL).await;
-            map = client.shards().await?;
+        let has_ended = |map: &ShardMap| {
             bar.set_position(map.copied_bytes);
-        }
+            map.splitting_into != shards
+        };
+        // Not by further requests for the split, which would undo a cancellation.
+        let map = follow(client, map, ShardChange::Split, has_ended).await?;
         if map.shards < shards {
             let reason =
                 "the split was cancelled, or this endpoint is behind: see `sicli shard list`";
@@ -268,7 +256,7 @@ async fn move_replica(client: &mut Client, asked: Move) -> Result<ShardMap, Comm
     let bar = ForegroundBar::new(None, "{spinner} moving ({elapsed})");
     let shard = |map: &ShardMap| map.groups.get(asked.shard as usize).cloned();
     let has_ended = |map: &ShardMap| shard(map).is_none_or(|it| it.moving_to.is_empty());
-    let map = follow(client, begun, has_ended).await?;
+    let map = follow(client, begun, ShardChange::Move, has_ended).await?;
     bar.finish();
     match shard(&map).is_some_and(|it| it.voters.contains(&asked.to)) {
         true => Ok(map),
@@ -289,7 +277,7 @@ async fn drain(client: &mut Client, id: u64) -> Result<ShardMap, CommandError> {
         bar.set_position(all.saturating_sub(left));
         left == 0 || !map.nodes.iter().any(|it| it.id == id && it.is_drained)
     };
-    let map = follow(client, begun, has_ended).await?;
+    let map = follow(client, begun, ShardChange::Move, has_ended).await?;
     bar.finish();
     match replicas_of(id, &map) {
         0 => Ok(map),
@@ -299,23 +287,39 @@ async fn drain(client: &mut Client, id: u64) -> Result<ShardMap, CommandError> {
     }
 }
 
-/// Reads the map until something has ended. Errors: a shard that is to move stays without a leader.
+/// A change of the shards that needs their leaders.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ShardChange {
+    /// A split, which needs the leader of every shard.
+    Split,
+    /// Moves of replicas, which need the leaders of the shards that move.
+    Move,
+}
+
+/// Reads the map until a change has ended. Errors: a shard that it needs stays without a leader.
 async fn follow(
     client: &mut Client,
     mut map: ShardMap,
+    change: ShardChange,
     has_ended: impl Fn(&ShardMap) -> bool,
 ) -> Result<ShardMap, CommandError> {
+    let is_needed = |it: &&Shard| change == ShardChange::Split || !it.moving_to.is_empty();
     let mut leaderless_polls = 0;
     while !has_ended(&map) {
-        let mut moving = map.groups.iter().filter(|it| !it.moving_to.is_empty());
-        let stuck = moving.find(|it| it.leader == 0);
+        let mut needed = map.groups.iter().filter(is_needed);
+        let stuck = needed.find(|it| it.leader == 0);
         leaderless_polls = stuck.map_or(0, |_| leaderless_polls + 1);
         if let Some(shard) = stuck.filter(|_| leaderless_polls > LEADERLESS_POLLS_MAX) {
-            return Err(CommandError::unknown(format!(
-                "shard {} has no leader, so its replicas cannot move: start a majority of the members {}, and the move continues; if they are lost, see `sicli shard recover`",
-                shard.id,
-                id_list(&shard.voters)
-            )));
+            let id = shard.id;
+            let voters = id_list(&shard.voters);
+            return Err(CommandError::unknown(match change {
+                ShardChange::Split => format!(
+                    "shard {id} has no leader, so the split waits: start a majority of the members {voters}, and it continues; or end it with `sicli shard cancel`"
+                ),
+                ShardChange::Move => format!(
+                    "shard {id} has no leader, so its replicas cannot move: start a majority of the members {voters}, and the move continues; if they are lost, see `sicli shard recover`"
+                ),
+            }));
         }
         sleep(POLL_INTERVAL).await;
         map = client.shards().await?;
