@@ -30,8 +30,16 @@ pub(super) async fn run(
             let members = client.members().await?.members;
             show("", None, &members, output)
         }
-        ClusterCommand::Add(args) => add(client, args, output).await,
-        ClusterCommand::Replace(args) => replace(client, args, output).await,
+        ClusterCommand::Add(args) => add(client, args, None, output).await,
+        ClusterCommand::Replace(ReplaceArgs { old, name, peer }) => {
+            let old = find(&mut client, &old).await?;
+            let new = AddArgs {
+                name,
+                peer,
+                learner: false,
+            };
+            add(client, new, Some(&old), output).await
+        }
         ClusterCommand::Remove(args) => {
             let member = find(&mut client, &args.member).await?;
             let left = client.remove_member(NodeId(member.id)).await;
@@ -58,38 +66,29 @@ pub(super) async fn run(
     }
 }
 
-async fn add(mut client: Client, args: AddArgs, output: &Output) -> CommandResult {
+/// Adds a member, in place of `old` if there is one.
+async fn add(
+    mut client: Client,
+    args: AddArgs,
+    old: Option<&Member>,
+    output: &Output,
+) -> CommandResult {
     let request = MemberAddRequest {
         peer_urls: vec![args.peer],
         is_learner: args.learner,
         name: args.name,
-        replaces: 0,
+        replaces: old.map_or(0, |old| old.id),
     };
     let (member, all) = client.add_member(&request).await.map_err(change_error)?;
-    let text = match &member {
-        Some(member) => format!("added {}; {}", describe(member), start_hint(member)),
-        None => "the node was added and has been removed since".to_owned(),
-    };
-    show(&text, member.as_ref(), &all, output)
-}
-
-async fn replace(mut client: Client, args: ReplaceArgs, output: &Output) -> CommandResult {
-    let old = find(&mut client, &args.old).await?;
-    let request = MemberAddRequest {
-        peer_urls: vec![args.peer],
-        is_learner: false,
-        name: args.name,
-        replaces: old.id,
-    };
-    let (member, all) = client.add_member(&request).await.map_err(change_error)?;
-    let text = match &member {
-        Some(member) => format!(
+    let text = match (&member, old) {
+        (Some(member), None) => format!("added {}; {}", describe(member), start_hint(member)),
+        (Some(member), Some(old)) => format!(
             "{} replaces {}, which is removed once the new node has caught up; {}",
             describe(member),
-            describe(&old),
+            describe(old),
             start_hint(member)
         ),
-        None => "the node was added and has been removed since".to_owned(),
+        (None, _) => "the node was added and has been removed since".to_owned(),
     };
     show(&text, member.as_ref(), &all, output)
 }
