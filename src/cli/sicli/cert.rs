@@ -1,8 +1,8 @@
 //! `sicli cert`: a small certificate authority for trials of TLS.
 
 use std::{
-    io,
-    os::unix::fs::OpenOptionsExt,
+    error::Error,
+    io::{self, Write},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -14,7 +14,7 @@ use rcgen::{
 };
 use serde_json::json;
 
-use super::{CommandError, CommandResult, output::Output};
+use super::{CommandError, CommandResult, files, output::Output};
 use crate::env::Clock;
 
 /// The files of the authority.
@@ -42,7 +42,7 @@ pub(super) struct CertArgs {
 
 /// Creates the authority, unless there is one, and certificates for servers and for a client.
 pub(super) fn run(args: &CertArgs, output: &Output) -> CommandResult {
-    let failed = |error: String| {
+    let failed = |error| {
         CommandError::usage(format!(
             "cannot create certificates in {}: {error}",
             args.dir.display()
@@ -56,31 +56,27 @@ pub(super) fn run(args: &CertArgs, output: &Output) -> CommandResult {
     output.success(&names.join("\n"), &json!({ "files": names }))
 }
 
-fn create(args: &CertArgs) -> Result<Vec<PathBuf>, String> {
-    let text = |error: &dyn std::fmt::Display| error.to_string();
-    make_dir(&args.dir).map_err(|error| text(&error))?;
+fn create(args: &CertArgs) -> Result<Vec<PathBuf>, Box<dyn Error>> {
     let [ca, ca_key] = AUTHORITY.map(|name| args.dir.join(name));
+    files::create_parent(&ca)?;
     let mut files = vec![ca.clone()];
     if !ca.exists() {
-        let key = KeyPair::generate().map_err(|error| text(&error))?;
-        let made = authority(args.days).and_then(|authority| authority.self_signed(&key));
-        let made = made.map_err(|error| text(&error))?;
-        write(&ca_key, &key.serialize_pem()).map_err(|error| text(&error))?;
-        write(&ca, &made.pem()).map_err(|error| text(&error))?;
+        let key = KeyPair::generate()?;
+        let made = authority(args.days)?.self_signed(&key)?;
+        write(&ca_key, &key.serialize_pem())?;
+        write(&ca, &made.pem())?;
     }
     let key = KeyPair::from_pem(&read(&ca_key)?);
     let key =
         key.map_err(|error| format!("{} has no private key in PEM: {error}", ca_key.display()))?;
     // Certificates refer to their authority by its name, which is always the same.
-    let issuer = Issuer::new(authority(args.days).map_err(|error| text(&error))?, key);
+    let issuer = Issuer::new(authority(args.days)?, key);
     for (name, hosts) in [("server", &args.hosts[..]), ("client", &[])] {
-        let key = KeyPair::generate().map_err(|error| text(&error))?;
-        let made = certificate(name, hosts, args.days);
-        let made = made.and_then(|certificate| certificate.signed_by(&key, &issuer));
-        let made = made.map_err(|error| text(&error))?;
+        let key = KeyPair::generate()?;
+        let made = certificate(name, hosts, args.days)?.signed_by(&key, &issuer)?;
         for (suffix, pem) in [("", made.pem()), ("-key", key.serialize_pem())] {
             let file = args.dir.join(format!("{name}{suffix}.pem"));
-            write(&file, &pem).map_err(|error| text(&error))?;
+            write(&file, &pem)?;
             files.push(file);
         }
     }
@@ -119,26 +115,12 @@ fn certificate(name: &str, hosts: &[String], days: i64) -> Result<CertificatePar
 }
 
 fn read(file: &Path) -> Result<String, String> {
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the command works with files of the user"
-    )]
-    let read = std::fs::read(file);
-    let text = read.and_then(|bytes| sisyphus_input::text(&bytes).map_err(io::Error::other));
+    let text =
+        files::read(file).and_then(|bytes| sisyphus_input::text(&bytes).map_err(io::Error::other));
     text.map_err(|error| format!("{}: {error}", file.display()))
-}
-
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the command works with files of the user"
-)]
-fn make_dir(dir: &Path) -> io::Result<()> {
-    std::fs::create_dir_all(dir)
 }
 
 /// Writes a file that only this user can read.
 fn write(file: &Path, text: &str) -> io::Result<()> {
-    let mut options = std::fs::OpenOptions::new();
-    options.write(true).create(true).truncate(true).mode(0o600);
-    io::Write::write_all(&mut options.open(file)?, text.as_bytes())
+    files::create_unbuffered(file)?.write_all(text.as_bytes())
 }
