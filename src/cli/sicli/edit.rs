@@ -10,15 +10,17 @@ use clap::Args as ClapArgs;
 use serde_json::json;
 use tokio::process::Command;
 
-use super::{CommandError, CommandResult, NO, args::bytes, files, output::Output};
+use super::{
+    CommandError, CommandResult, NO,
+    args::bytes,
+    files,
+    output::Output,
+    requests::{is_unchanged, transaction_of},
+};
 use crate::{
     client::Client,
     proto::{
-        etcdserverpb::{
-            Compare, PutRequest, RequestOp, TxnRequest,
-            compare::{CompareResult, CompareTarget, TargetUnion},
-            request_op,
-        },
+        etcdserverpb::{PutRequest, TxnRequest, request_op::Request},
         mvccpb::KeyValue,
     },
 };
@@ -104,26 +106,15 @@ fn without_added_newline(old: &[u8], mut new: Vec<u8>) -> Vec<u8> {
 
 /// Returns the transaction that replaces the value of a key if it is the one that was read. The key keeps its lease.
 fn replace(key: Bytes, old: &KeyValue, new: Vec<u8>) -> TxnRequest {
-    let is_unchanged = Compare {
-        result: CompareResult::Equal.into(),
-        target: CompareTarget::Mod.into(),
-        key: key.clone(),
-        // 0 stands for a key that does not exist.
-        target_union: Some(TargetUnion::ModRevision(old.mod_revision)),
-        ..Compare::default()
-    };
     let put = PutRequest {
-        key,
+        key: key.clone(),
         value: new.into(),
         lease: old.lease,
         ..PutRequest::default()
     };
     TxnRequest {
-        compare: vec![is_unchanged],
-        success: vec![RequestOp {
-            request: Some(request_op::Request::RequestPut(put)),
-        }],
-        failure: Vec::new(),
+        compare: vec![is_unchanged(key, old.mod_revision)],
+        ..transaction_of([Request::RequestPut(put)])
     }
 }
 

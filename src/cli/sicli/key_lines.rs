@@ -23,7 +23,8 @@ use super::{
     kv::{ScanPages, prefix_not_found, prefix_range},
     lease,
     output::{Output, format_bytes, json_bytes, print_error},
-    put_batch::{OPERATIONS_MAX, PutBatch, transaction_of},
+    put_batch::{OPERATIONS_MAX, PutBatch},
+    requests::transaction_of,
     signals::stop_requested,
 };
 use crate::{

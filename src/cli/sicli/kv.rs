@@ -9,13 +9,12 @@ use super::{
     args::{CompactArgs, DeleteArgs, GetArgs, KeptRevision, PutArgs, ScanArgs, bytes},
     input, lease,
     output::{Output, format_bytes, json_bytes},
+    requests::transaction_of,
 };
 use crate::{
     client::{Client, ClientError, ScanRequest},
     proto::{
-        etcdserverpb::{
-            DeleteRangeRequest, RequestOp, TxnRequest, request_op::Request, response_op::Response,
-        },
+        etcdserverpb::{DeleteRangeRequest, request_op::Request, response_op::Response},
         mvccpb::KeyValue,
     },
     types::{key_after, prefix_end},
@@ -128,13 +127,7 @@ async fn delete_prefix(mut client: Client, prefix: Bytes, output: &Output) -> Co
         range_end,
         prev_kv: false,
     });
-    let txn = TxnRequest {
-        success: vec![RequestOp {
-            request: Some(delete),
-        }],
-        ..TxnRequest::default()
-    };
-    let mut response = client.txn(txn).await?;
+    let mut response = client.txn(transaction_of([delete])).await?;
     let Some(Response::ResponseDeleteRange(delete)) =
         response.responses.pop().and_then(|op| op.response)
     else {

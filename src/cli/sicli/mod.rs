@@ -59,6 +59,7 @@ mod record;
 mod redis;
 mod remedies;
 mod repl;
+mod requests;
 mod restore;
 mod roles;
 mod rollout;

@@ -1,9 +1,9 @@
 //! Many puts, in transactions that any etcd accepts.
 
-use super::CommandError;
+use super::{CommandError, requests::transaction_of};
 use crate::{
     client::Client,
-    proto::etcdserverpb::{PutRequest, RequestOp, TxnRequest, request_op::Request},
+    proto::etcdserverpb::{PutRequest, request_op::Request},
 };
 
 /// The most operations in a transaction, which is etcd's default limit.
@@ -44,14 +44,5 @@ impl PutBatch {
             self.written += count;
         }
         Ok(())
-    }
-}
-
-/// Returns the transaction that executes these requests without a condition.
-pub(super) fn transaction_of(requests: impl Iterator<Item = Request>) -> TxnRequest {
-    let success = requests.map(|it| RequestOp { request: Some(it) });
-    TxnRequest {
-        success: success.collect(),
-        ..TxnRequest::default()
     }
 }

@@ -5,7 +5,6 @@
 
 use std::sync::{Arc, atomic::Ordering};
 
-use bytes::Bytes;
 use sisyphus_checker::history::ListStep;
 
 use super::{
@@ -15,11 +14,9 @@ use super::{
 use crate::{
     client::{Client, ClientError},
     proto::etcdserverpb::{
-        Compare, PutRequest, RangeRequest, RequestOp, TxnRequest,
-        compare::{CompareResult, CompareTarget, TargetUnion},
-        request_op::Request,
-        response_op::Response,
+        PutRequest, RangeRequest, RequestOp, TxnRequest, request_op::Request, response_op::Response,
     },
+    requests::is_unchanged,
     rng::Rng,
 };
 
@@ -136,15 +133,5 @@ impl ListClient {
             }
         }
         Ok(true)
-    }
-}
-
-fn is_unchanged(key: Bytes, mod_revision: i64) -> Compare {
-    Compare {
-        result: CompareResult::Equal.into(),
-        target: CompareTarget::Mod.into(),
-        key,
-        target_union: Some(TargetUnion::ModRevision(mod_revision)),
-        ..Compare::default()
     }
 }
