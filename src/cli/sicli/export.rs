@@ -15,7 +15,10 @@ use serde_json::json;
 use sisyphus_input::count_of;
 
 use super::{
-    CommandError, CommandResult, NO, args::login, kv::ScanPages, output::Output,
+    CommandError, CommandResult, NO,
+    args::login,
+    kv::{ScanPages, prefix_scan},
+    output::Output,
     put_batch::PutBatch,
 };
 use crate::{
@@ -96,7 +99,7 @@ impl Export {
         let first = ScanRequest {
             limit: 1,
             keys_only: true,
-            ..everything()
+            ..prefix_scan(Bytes::new())
         };
         match self.target.scan(&first).await?.kvs.is_empty() {
             true => Ok(()),
@@ -115,11 +118,7 @@ impl Export {
         for id in self.source.leases().await? {
             self.copy_lease(id).await?;
         }
-        let scan = ScanRequest {
-            skip_count: true,
-            ..everything()
-        };
-        let mut pages = ScanPages::new(scan, u64::MAX);
+        let mut pages = ScanPages::new(prefix_scan(Bytes::new()), u64::MAX);
         while let Some(kvs) = pages.next(&mut self.source).await? {
             for kv in kvs {
                 self.copy_key(kv).await?;
@@ -183,15 +182,5 @@ impl Export {
         self.leases.insert(id, true);
         self.deadlines.insert(deadline, id);
         Ok(Some(id))
-    }
-}
-
-/// Returns the request for all keys.
-fn everything() -> ScanRequest {
-    let (start, end) = super::kv::prefix_range(Bytes::new());
-    ScanRequest {
-        start,
-        end,
-        ..ScanRequest::default()
     }
 }

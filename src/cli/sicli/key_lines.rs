@@ -20,7 +20,7 @@ use super::{
     CommandError, CommandResult, NO,
     args::Format,
     files, input,
-    kv::{ScanPages, prefix_not_found, prefix_range},
+    kv::{ScanPages, prefix_not_found, prefix_scan},
     lease,
     output::{Output, format_bytes, json_bytes, print_error},
     put_batch::{OPERATIONS_MAX, PutBatch},
@@ -28,7 +28,7 @@ use super::{
     signals::stop_requested,
 };
 use crate::{
-    client::{Client, ScanRequest},
+    client::Client,
     env::task::select,
     gateway::LEASE_TTL_MAX,
     proto::etcdserverpb::{PutRequest, RangeRequest, request_op::Request, response_op::Response},
@@ -72,14 +72,7 @@ struct KeyLine {
 /// Prints the keys with a prefix.
 pub(super) async fn export(mut client: Client, prefix: Bytes) -> CommandResult {
     let output = Output::new(Format::Json);
-    let (start, end) = prefix_range(prefix.clone());
-    let scan = ScanRequest {
-        start,
-        end,
-        skip_count: true,
-        ..ScanRequest::default()
-    };
-    let mut pages = ScanPages::new(scan, u64::MAX);
+    let mut pages = ScanPages::new(prefix_scan(prefix.clone()), u64::MAX);
     let mut ttls = BTreeMap::new();
     while let Some(kvs) = pages.next(&mut client).await? {
         for kv in kvs {

@@ -165,7 +165,6 @@ pub(super) async fn scan(client: Client, args: ScanArgs, output: &Output) -> Com
         end,
         revision: args.revision.unwrap_or(0),
         keys_only: args.keys_only,
-        skip_count: true,
         stale: args.stale,
         ..ScanRequest::default()
     };
@@ -201,8 +200,9 @@ pub(super) struct ScanPages {
 }
 
 impl ScanPages {
-    /// Begins to read up to `limit` keys.
-    pub fn new(scan: ScanRequest, limit: u64) -> ScanPages {
+    /// Begins to read up to `limit` keys. The server does not count those that follow a page.
+    pub fn new(mut scan: ScanRequest, limit: u64) -> ScanPages {
+        scan.skip_count = true;
         ScanPages {
             scan,
             limit,
@@ -288,6 +288,16 @@ pub(super) fn prefix_range(prefix: Bytes) -> (Bytes, Bytes) {
     let all = Bytes::from_static(b"\0");
     let end = prefix_end(&prefix).map_or_else(|| all.clone(), Bytes::from);
     (if prefix.is_empty() { all } else { prefix }, end)
+}
+
+/// Returns the request for all keys with a prefix.
+pub(super) fn prefix_scan(prefix: Bytes) -> ScanRequest {
+    let (start, end) = prefix_range(prefix);
+    ScanRequest {
+        start,
+        end,
+        ..ScanRequest::default()
+    }
 }
 
 #[cfg(test)]
