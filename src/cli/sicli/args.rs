@@ -29,7 +29,7 @@ use super::{
     roles::RoleCommand,
     users::{AuthCommand, UserCommand},
 };
-use crate::{client::Login, types::Endpoint};
+use crate::types::Endpoint;
 use sisyphus_checker::command::duration;
 
 /// The end of the help of `txn`.
@@ -393,11 +393,6 @@ pub(super) struct WorkloadArgs {
 /// The raw bytes of an argument, which need not be UTF-8.
 pub(super) fn bytes(argument: OsString) -> Bytes {
     Bytes::from(argument.into_vec())
-}
-
-/// Parses a name and a password.
-pub(super) fn login(text: &str) -> Result<Login, &'static str> {
-    text.parse()
 }
 
 fn address(text: &str) -> Result<String, String> {

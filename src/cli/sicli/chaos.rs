@@ -27,13 +27,13 @@ pub(super) use self::story::WritePauses;
 use super::{
     CommandError, CommandResult,
     args::{Api, WorkloadArgs},
-    files,
+    client_of, files,
     output::Output,
     signals::stop_requested,
     workload::{self, LoadKind, LoadObservers, LoadResult},
 };
 use crate::{
-    client::{Client, Connections},
+    client::Connections,
     env::{
         Clock, machine_rng,
         task::{select, sleep, timeout},
@@ -250,12 +250,7 @@ fn load(args: &ChaosArgs) -> WorkloadArgs {
 
 /// Waits until the cluster serves with its shards. Faults could keep a split from ending, and the verdict would be that of one shard.
 async fn wait_until_ready(connections: &Connections, shards: u32) -> Result<(), CommandError> {
-    let mut client = Client::new(
-        connections.clone(),
-        START_TIMEOUT,
-        Clock::system(),
-        machine_rng(),
-    );
+    let mut client = client_of(connections.clone(), START_TIMEOUT);
     let split = async {
         while shards > 1 && client.shards().await?.shards < shards {
             sleep(SPLIT_POLL).await;
@@ -368,8 +363,6 @@ async fn leader(connections: &Connections) -> Option<usize> {
 }
 
 fn send(process: &Child, signal: Signal) {
-    if let Some(pid) = i32::try_from(process.id()).ok().and_then(Pid::from_raw) {
-        // The node may have ended by itself; its log says why, and it is started again.
-        let _ = kill_process(pid, signal);
-    }
+    // The node may have ended by itself; its log says why, and it is started again.
+    let _ = kill_process(Pid::from_child(process), signal);
 }

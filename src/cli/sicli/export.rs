@@ -16,7 +16,6 @@ use sisyphus_input::count_of;
 
 use super::{
     CommandError, CommandResult, NO,
-    args::login,
     kv::{ScanPages, prefix_scan},
     output::Output,
     put_batch::PutBatch,
@@ -46,7 +45,7 @@ pub(super) struct ExportArgs {
     #[arg(long, value_name = "FILE", requires = "to_cert")]
     pub to_key: Option<PathBuf>,
     /// User of the etcd, if it has any
-    #[arg(long, value_name = "NAME:PASSWORD", value_parser = login)]
+    #[arg(long, value_name = "NAME:PASSWORD")]
     pub to_user: Option<Login>,
     /// Write into an etcd that has keys already; those that are not exported stay
     #[arg(long)]

@@ -7,8 +7,9 @@ use crate::{
     CommandError,
     args::{Api, WorkloadArgs},
     cli::progress::ForegroundBar,
-    client::{Client, Connections},
-    env::{Clock, machine_rng},
+    client::Connections,
+    client_of,
+    env::machine_rng,
 };
 
 /// The most puts of a transaction: the default limit of etcd.
@@ -29,12 +30,7 @@ pub(super) async fn run(
         ));
     }
     let mut rng = machine_rng();
-    let mut client = Client::new(
-        connections,
-        call_timeout,
-        Clock::system(),
-        rng.fork("session"),
-    );
+    let mut client = client_of(connections, call_timeout);
     let prefix = args.prefix.as_deref().unwrap_or_default();
     let puts = (VALUES_BYTES_MAX / args.value_bytes).clamp(1, PUTS_MAX);
     let bar = ForegroundBar::new(args.keys, "{wide_bar} {pos} keys");
