@@ -54,6 +54,7 @@ use self::{
     output::{abort_on_panic, end_output, print_last_words, report_error},
 };
 use crate::{
+    cli::{parallel_runtime, server_runtime},
     config::ConfigError,
     lifecycle::{NodeEnd, StartError},
     migration::{ImportError, MigrateError},
@@ -176,12 +177,12 @@ pub fn main() -> ExitCode {
         Err(help) => help.exit(),
     };
     let ended = match command {
-        ServerCommand::Serve(serve) => run::block_on(serve.run()),
-        ServerCommand::Import(import) => run::block_on_all_cores(import.run()),
-        ServerCommand::Migrate(migrate) => run::block_on_all_cores(migrate.run()),
-        ServerCommand::ForceNewCluster(command) => run::block_on(command.run()),
-        ServerCommand::Salvage(command) => run::block_on(command.run()),
-        ServerCommand::Dev(dev) => run::block_on(dev.run()),
+        ServerCommand::Serve(serve) => run::block_on(server_runtime(), serve.run()),
+        ServerCommand::Import(import) => run::block_on(parallel_runtime(), import.run()),
+        ServerCommand::Migrate(migrate) => run::block_on(parallel_runtime(), migrate.run()),
+        ServerCommand::ForceNewCluster(command) => run::block_on(server_runtime(), command.run()),
+        ServerCommand::Salvage(command) => run::block_on(server_runtime(), command.run()),
+        ServerCommand::Dev(dev) => run::block_on(server_runtime(), dev.run()),
         ServerCommand::EtcdSettings => {
             run::say(etcd::manual());
             Ok(())

@@ -16,7 +16,6 @@ use tokio::{
 
 use super::{ProgramError, etcd::WARNINGS_TARGET, log_filter, systemd};
 use crate::{
-    cli::{parallel_runtime, server_runtime},
     env::{
         log_output,
         task::{select, timeout},
@@ -43,21 +42,8 @@ pub(super) fn say(line: impl Display) {
     let _ = writeln!(stdout(), "{line}");
 }
 
-/// Runs a command to completion.
+/// Runs a command to completion. Errors: those of the command, or the runtime could not be built.
 pub(super) fn block_on(
-    program: impl Future<Output = Result<(), ProgramError>>,
-) -> Result<(), ProgramError> {
-    block_on_runtime(server_runtime(), program)
-}
-
-/// Runs a command without clients to completion, on all cores.
-pub(super) fn block_on_all_cores(
-    program: impl Future<Output = Result<(), ProgramError>>,
-) -> Result<(), ProgramError> {
-    block_on_runtime(parallel_runtime(), program)
-}
-
-fn block_on_runtime(
     runtime: io::Result<Runtime>,
     program: impl Future<Output = Result<(), ProgramError>>,
 ) -> Result<(), ProgramError> {
