@@ -207,24 +207,11 @@ impl Dev {
 }
 
 /// Replaces the remedy of a listen error, because `dev` has no flag for a single address.
-fn offset_remedy(error: StartError) -> StartError {
-    match error {
-        StartError::Listen {
-            purpose,
-            address,
-            reason,
-            ..
-        } => {
-            let remedy = "stop the program that uses the port (another `sisyphus dev`?), \
-                          or run a second cluster with --port-offset NUMBER --data-dir DIR"
-                .to_owned();
-            StartError::Listen {
-                purpose,
-                address,
-                reason,
-                remedy,
-            }
-        }
-        other => other,
+fn offset_remedy(mut error: StartError) -> StartError {
+    if let StartError::Listen { remedy, .. } = &mut error {
+        *remedy = "stop the program that uses the port (another `sisyphus dev`?), \
+                   or run a second cluster with --port-offset NUMBER --data-dir DIR"
+            .to_owned();
     }
+    error
 }
