@@ -12,7 +12,7 @@ use super::{
     sources::{GivenSettings, Notices, SettingSource},
     table::Treatment,
     translate::refusal,
-    value::url,
+    value::{items, url, urls_in},
 };
 use crate::{
     config::{Config, ConfigError},
@@ -198,11 +198,7 @@ fn listen_by_default(table: &mut Table) -> Result<(), ConfigError> {
 
 /// Returns the valid listen URLs for a purpose.
 fn listen_urls(table: &Table, purpose: &str) -> Vec<Endpoint> {
-    let list = get(table, &format!("startup.listen_{purpose}_urls")).and_then(Value::as_array);
-    list.into_iter()
-        .flatten()
-        .filter_map(|item| url(item.as_str()?))
-        .collect()
+    urls_in(get(table, &format!("startup.listen_{purpose}_urls")))
 }
 
 /// Returns the scheme that the certificates for `purpose` stand for.
@@ -369,11 +365,7 @@ fn founders(
 /// Parses `NAME=URL,…`, in which a name may be repeated. `None` if it is invalid or too long, or a URL is repeated.
 fn parse_founders(text: &str) -> Option<Founders> {
     let mut founders = Founders::new();
-    for item in text
-        .split(',')
-        .map(str::trim)
-        .filter(|item| !item.is_empty())
-    {
+    for item in items(text) {
         let (name, peer) = item.split_once('=').filter(|(name, _)| !name.is_empty())?;
         let peer = url(peer.trim())?;
         if founders.values().flatten().any(|other| *other == peer) {

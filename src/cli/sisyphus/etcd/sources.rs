@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt};
 
 use toml::Value;
 
-use super::{EtcdFlags, file, table::EtcdSetting, value::url};
+use super::{EtcdFlags, file, table::EtcdSetting, value::urls_in};
 use crate::{config::ConfigError, types::Endpoint};
 
 /// The target of the warnings about settings. The log shows them whatever its filter is.
@@ -168,11 +168,7 @@ impl GivenSettings {
 
     /// Returns the value of a list of URLs; empty if it is not given.
     pub fn urls(&self, name: &str) -> Vec<Endpoint> {
-        let list = self.get(name).and_then(|given| given.value.as_array());
-        list.into_iter()
-            .flatten()
-            .filter_map(|item| url(item.as_str()?))
-            .collect()
+        urls_in(self.get(name).map(|given| &given.value))
     }
 }
 

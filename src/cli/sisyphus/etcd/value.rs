@@ -44,15 +44,10 @@ pub(super) enum ValueKind {
 impl ValueKind {
     /// Parses a value. A duration becomes milliseconds. `None` if it is invalid.
     pub fn parse(self, text: &str) -> Option<Value> {
-        let items = || {
-            text.split(',')
-                .map(str::trim)
-                .filter(|item| !item.is_empty())
-        };
         let list = |is_valid: fn(&str) -> bool| {
-            items()
+            items(text)
                 .all(is_valid)
-                .then(|| items().collect::<Vec<_>>().into())
+                .then(|| items(text).collect::<Vec<_>>().into())
         };
         match self {
             ValueKind::Switch => boolean(text).ok().map(Value::from),
@@ -100,6 +95,17 @@ impl ValueKind {
 /// Parses a URL. Unlike our own addresses, it must have a scheme.
 pub(super) fn url(text: &str) -> Option<Endpoint> {
     text.parse().ok().filter(|_| text.contains("://"))
+}
+
+/// Returns the valid URLs in a list; none if the value is absent or no list.
+pub(super) fn urls_in(value: Option<&Value>) -> Vec<Endpoint> {
+    let list = value.and_then(Value::as_array).into_iter().flatten();
+    list.filter_map(|item| url(item.as_str()?)).collect()
+}
+
+/// Splits a list at its commas. Trims the items, and skips empty ones.
+pub(super) fn items(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',').map(str::trim).filter(|it| !it.is_empty())
 }
 
 /// Parses a duration, and rounds it up to milliseconds.
