@@ -80,7 +80,7 @@ pub(super) use self::{
     request_body::{BodyRules, RequestBody},
     reservation::{HeldResponse, RequestMemory},
     resp::RespPort,
-    response_body::{is_plain_read, no_memory_for_response},
+    response_body::{is_plain_read, no_memory_for_response, trailers},
 };
 pub use self::{
     files::{RESERVED_FILES, divide_process_among},

@@ -78,6 +78,13 @@ pub(crate) fn no_memory_for_response(is_read: bool) -> Status {
     )
 }
 
+/// Returns the frame that ends a gRPC response with a status.
+pub(crate) fn trailers(status: Status) -> Result<Frame<Bytes>, Status> {
+    let mut trailers = HeaderMap::new();
+    status.add_header(&mut trailers)?;
+    Ok(Frame::trailers(trailers))
+}
+
 impl ResponseBody {
     pub(super) fn new(
         inner: tonic::body::Body,
@@ -114,11 +121,7 @@ impl ResponseBody {
         if !self.is_grpc {
             return Some(Err(status));
         }
-        let mut trailers = HeaderMap::new();
-        match status.add_header(&mut trailers) {
-            Ok(()) => Some(Ok(Frame::trailers(trailers))),
-            Err(error) => Some(Err(error)),
-        }
+        Some(trailers(status))
     }
 
     /// Moves the charge for the output of the request to a frame that the connection takes.

@@ -10,14 +10,14 @@ use std::{
 };
 
 use bytes::Bytes;
-use hyper::{HeaderMap, Request, Response, body::Frame, header::CONTENT_TYPE};
+use hyper::{Request, Response, body::Frame, header::CONTENT_TYPE};
 use prost::Message;
 use sisyphus_proto::Buffered;
 use tonic::{Status, Streaming, body::Body, codec::Codec, metadata::GRPC_CONTENT_TYPE};
 
 use crate::{
     api::grpc::WatchService,
-    connections::{RequestMemory, UNCOUNTED_BYTES},
+    connections::{RequestMemory, UNCOUNTED_BYTES, trailers},
     env::task::Receiver,
     framing,
     framing::PREFIX_BYTES,
@@ -162,12 +162,6 @@ impl hyper::body::Body for WatchBody {
     fn is_end_stream(&self) -> bool {
         matches!(self.next, NextFrame::Trailers(None))
     }
-}
-
-fn trailers(status: Status) -> Result<Frame<Bytes>, Status> {
-    let mut trailers = HeaderMap::new();
-    status.add_header(&mut trailers)?;
-    Ok(Frame::trailers(trailers))
 }
 
 #[cfg(test)]
