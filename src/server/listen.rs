@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, fmt, net::SocketAddr};
 
 use tokio::net::TcpListener;
 
-use self::listener::{NO_ADDRESS, bind_tcp, listen_on, socket_path};
+use self::listener::{NO_ADDRESS, bind_tcp, listen_on};
 use crate::{
     config::{Config, ConfigError},
     lifecycle::{
@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-pub(crate) use self::listener::PortListener;
+pub(crate) use self::listener::{PortListener, socket_path};
 
 /// The listening sockets of a node. They are bound before the data directory is opened, so that a port in
 /// use is reported before any data is written.

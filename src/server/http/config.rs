@@ -7,7 +7,7 @@ use axum::{
 };
 
 use super::{App, Settings};
-use crate::types::Endpoint;
+use crate::listen::socket_path;
 
 pub(super) async fn show(State(app): State<App>) -> Response {
     Json(with_listen_addresses(&app.settings)).into_response()
@@ -20,12 +20,7 @@ fn with_listen_addresses(settings: &Settings) -> Settings {
     let listen = &mut shown.config.listen;
     for address in [&mut listen.client, &mut listen.peer, &mut listen.metrics] {
         // A Unix socket has no `host:port` that a program could use.
-        address.take_if(|address| is_unix_socket(address));
+        address.take_if(|address| socket_path(address).is_some());
     }
     shown
-}
-
-fn is_unix_socket(address: &str) -> bool {
-    let endpoint = address.parse::<Endpoint>();
-    endpoint.is_ok_and(|endpoint| endpoint.socket_path().is_some())
 }

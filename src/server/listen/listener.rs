@@ -17,7 +17,7 @@ const BACKLOG: u32 = 4_096;
 pub(super) const NO_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
 
 /// Returns the path of the Unix socket that a listening address stands for; `None` for an address of TCP.
-pub(super) fn socket_path(address: &str) -> Option<String> {
+pub(crate) fn socket_path(address: &str) -> Option<String> {
     address.parse::<Endpoint>().ok()?.socket_path()
 }
 
