@@ -167,7 +167,7 @@ impl WriteQueue {
         let result = log.write_now(writes);
         let log = taken.log.take().expect("just used");
         match &result {
-            Some(result) => self.give_back(Some(log), Vec::new(), result),
+            Some(result) => self.give_back(log, Vec::new(), result),
             None => self.put_back(log),
         }
         result
@@ -266,7 +266,7 @@ impl WriteQueue {
 
     /// Ends the commit of a leader.
     pub(super) fn finish(&self, group: &WriteGroup, done: Done) {
-        self.give_back(Some(done.log), done.buffer, &done.result);
+        self.give_back(done.log, done.buffer, &done.result);
         group.end(done.result);
     }
 
@@ -287,20 +287,19 @@ impl WriteQueue {
     }
 
     /// Makes written data visible, and lets the next leader begin.
-    fn give_back(&self, log: Option<Box<StoreLog>>, buffer: Vec<u8>, result: &Result<()>) {
+    fn give_back(&self, log: Box<StoreLog>, buffer: Vec<u8>, result: &Result<()>) {
         let mut state = self.state.lock();
-        match (result, &log) {
-            (Ok(()), Some(log)) => {
+        match result {
+            Ok(()) => {
                 self.visible.store(log.last(), Ordering::Release);
                 state.log_bytes = log.bytes_written();
                 state.log_writes += 1;
                 self.raise_gc_watermark(&state);
             }
-            (Ok(()), None) => unreachable!("a write without a log"),
-            (Err(error), _) if error.is_temporary() => {}
-            (Err(error), _) => self.stop(&mut state, error),
+            Err(error) if error.is_temporary() => {}
+            Err(error) => self.stop(&mut state, error),
         }
-        state.log = log;
+        state.log = Some(log);
         if buffer.capacity() > 0 {
             state.spare = buffer;
         }
