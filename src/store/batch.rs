@@ -278,7 +278,7 @@ impl<'a> Mutations<'a> {
     }
 
     fn decode(&mut self) -> std::result::Result<Mutation<'a>, DecodeError> {
-        let kind = self.take(1).and_then(|kind| kind.first().copied());
+        let kind = self.rest.split_off_first().copied();
         let kind = kind.filter(|kind| [DELETE, PUT, DELETE_RANGE].contains(kind));
         let kind = kind.ok_or(self.error("a kind of write"))?;
         let key = self.bytes().ok_or(self.error("a key"))?;
@@ -294,13 +294,7 @@ impl<'a> Mutations<'a> {
     fn bytes(&mut self) -> Option<&'a [u8]> {
         let (length, rest) = split_varint(self.rest)?;
         self.rest = rest;
-        self.take(usize::try_from(length).ok()?)
-    }
-
-    fn take(&mut self, length: usize) -> Option<&'a [u8]> {
-        let (taken, rest) = self.rest.split_at_checked(length)?;
-        self.rest = rest;
-        Some(taken)
+        self.rest.split_off(..usize::try_from(length).ok()?)
     }
 
     fn error(&self, what: &'static str) -> DecodeError {
