@@ -51,7 +51,7 @@ pub struct DatabaseSurvey {
 
 /// The records of the bucket `key`.
 struct DatabaseChanges<'a> {
-    records: Option<BucketEntries<'a>>,
+    records: BucketEntries<'a>,
     /// The revision and the operation of the last record.
     last: (Revision, u32),
     /// The number of changes so far.
@@ -77,10 +77,8 @@ impl EtcdDatabase {
         while changes.next(Some(&mut hash)).await?.is_some() {}
         hash.update(&self.compacted.to_le_bytes());
         for name in ["lease", "auth", "authUsers", "authRoles"] {
-            let mut bucket = self.store.bucket(name).await?;
-            while let Some(records) = &mut bucket
-                && let Some(record) = records.next().await?
-            {
+            let mut records = self.store.entries(name).await?;
+            while let Some(record) = records.next().await? {
                 hash_record(&mut hash, &record.key, &record.value);
             }
         }
@@ -140,7 +138,7 @@ impl EtcdDatabase {
             }
             import.add_change(change.event, change.operation).await?;
             if changes.count.is_multiple_of(RECORDS_PER_REPORT) {
-                on_progress(changes.records.as_ref().map_or(0, BucketEntries::bytes));
+                on_progress(changes.records.bytes());
             }
         }
         import.reach(changes.last.0);
@@ -159,7 +157,7 @@ impl EtcdDatabase {
     }
 
     async fn changes(&self) -> Result<DatabaseChanges<'_>, ImportError> {
-        let records = self.store.bucket("key").await?;
+        let records = self.store.entries("key").await?;
         Ok(DatabaseChanges {
             records,
             last: (0, 0),
@@ -168,10 +166,9 @@ impl EtcdDatabase {
     }
 
     async fn leases(&self) -> Result<Vec<(i64, GrantedLease)>, ImportError> {
-        let (mut bucket, mut leases) = (self.store.bucket("lease").await?, Vec::new());
-        while let Some(records) = &mut bucket
-            && let Some(record) = records.next().await?
-        {
+        let mut records = self.store.entries("lease").await?;
+        let mut leases = Vec::new();
+        while let Some(record) = records.next().await? {
             let wrong = |what| ImportError::record("lease", &record.key, what);
             leases.push(records::lease(&record.key, record.value).map_err(wrong)?);
         }
@@ -185,9 +182,7 @@ impl DatabaseChanges<'_> {
         &mut self,
         mut hash: Option<&mut Context>,
     ) -> Result<Option<StoredChange>, ImportError> {
-        while let Some(records) = &mut self.records
-            && let Some(record) = records.next().await?
-        {
+        while let Some(record) = self.records.next().await? {
             if let Some(hash) = &mut hash {
                 hash_record(hash, &record.key, &record.value);
             }
@@ -224,9 +219,7 @@ fn hash_record(hash: &mut Context, key: &[u8], value: &[u8]) {
 /// more.
 async fn compacted(store: &BboltFile) -> Result<Revision, ImportError> {
     let mut compacted = 1;
-    let Some(mut records) = store.bucket("meta").await? else {
-        return Ok(compacted);
-    };
+    let mut records = store.entries("meta").await?;
     while let Some(record) = records.next().await? {
         if record.key == "finishedCompactRev" || record.key == "scheduledCompactRev" {
             let wrong = |what| ImportError::record("meta", &record.key, what);

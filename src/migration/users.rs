@@ -25,10 +25,8 @@ use crate::{
 /// Reads all users and roles.
 pub(super) async fn users(store: &BboltFile) -> Result<ImportedUsers, ImportError> {
     let mut found = ImportedUsers::default();
-    let mut settings = store.bucket("auth").await?;
-    while let Some(records) = &mut settings
-        && let Some(record) = records.next().await?
-    {
+    let mut settings = store.entries("auth").await?;
+    while let Some(record) = settings.next().await? {
         if record.key == "authEnabled" {
             found.is_enabled = record.value == [1][..];
         } else if record.key == "authRevision" {
@@ -37,10 +35,8 @@ pub(super) async fn users(store: &BboltFile) -> Result<ImportedUsers, ImportErro
             found.revision = revision.map_err(wrong)?;
         }
     }
-    let mut users = store.bucket("authUsers").await?;
-    while let Some(records) = &mut users
-        && let Some(record) = records.next().await?
-    {
+    let mut users = store.entries("authUsers").await?;
+    while let Some(record) = users.next().await? {
         let wrong = |what: String| ImportError::record("authUsers", &record.key, what);
         let user = authpb::User::decode(record.value.clone());
         let user = user.map_err(|error| wrong(error.to_string()))?;
@@ -51,10 +47,8 @@ pub(super) async fn users(store: &BboltFile) -> Result<ImportedUsers, ImportErro
         let name = name(&record.key, &user.name).map_err(wrong)?;
         found.users.insert(name, (password, roles));
     }
-    let mut roles = store.bucket("authRoles").await?;
-    while let Some(records) = &mut roles
-        && let Some(record) = records.next().await?
-    {
+    let mut roles = store.entries("authRoles").await?;
+    while let Some(record) = roles.next().await? {
         let wrong = |what: String| ImportError::record("authRoles", &record.key, what);
         let role = authpb::Role::decode(record.value.clone());
         let role = role.map_err(|error| wrong(error.to_string()))?;

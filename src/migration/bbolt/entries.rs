@@ -22,11 +22,11 @@ pub(crate) struct BucketEntries<'a> {
 }
 
 impl<'a> BucketEntries<'a> {
-    /// Creates a walk through the tree below a page.
-    pub(super) fn new(file: &'a BboltFile, root: BboltPage) -> BucketEntries<'a> {
+    /// Creates a walk through the tree below a page. It is empty without one.
+    pub(super) fn new(file: &'a BboltFile, root: Option<BboltPage>) -> BucketEntries<'a> {
         BucketEntries {
             file,
-            path: vec![(root, 0)],
+            path: Vec::from_iter(root.map(|page| (page, 0))),
             pages: 1,
             last: None,
         }

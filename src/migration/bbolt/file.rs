@@ -45,10 +45,16 @@ impl BboltFile {
         self.meta.pages
     }
 
+    /// Returns the contents of a bucket. One that does not exist is empty.
+    pub async fn entries(&self, name: &str) -> Result<BucketEntries<'_>, BboltError> {
+        let bucket = self.bucket(name).await?;
+        Ok(bucket.unwrap_or_else(|| BucketEntries::new(self, None)))
+    }
+
     /// Returns the contents of a bucket; `None` if there is no bucket of this name.
-    pub async fn bucket(&self, name: &str) -> Result<Option<BucketEntries<'_>>, BboltError> {
+    pub(super) async fn bucket(&self, name: &str) -> Result<Option<BucketEntries<'_>>, BboltError> {
         let root = self.page(self.meta.root).await?;
-        let mut buckets = BucketEntries::new(self, root);
+        let mut buckets = BucketEntries::new(self, Some(root));
         while let Some(bucket) = buckets.next().await? {
             if bucket.key != name || !bucket.is_bucket {
                 continue;
@@ -66,7 +72,7 @@ impl BboltFile {
                 0 => return Err(damaged("a bucket without a page")),
                 id => self.page(id).await?,
             };
-            return Ok(Some(BucketEntries::new(self, page)));
+            return Ok(Some(BucketEntries::new(self, Some(page))));
         }
         Ok(None)
     }
