@@ -239,7 +239,7 @@ impl Applier {
         }
         *self.applied.lock() = self.machine.applied();
         self.forget_overtaken();
-        self.system.get().reader.resolve();
+        self.system.resolve();
         let (applied, durable) = (self.machine.applied().index, self.machine.durable());
         Ok(StageCompletion::Applied {
             applied,
@@ -388,7 +388,7 @@ impl Applier {
         self.installed = at.index;
         self.scan = Tasks::default();
         self.log_bytes = 0;
-        self.system.get().reader.resolve();
+        self.system.resolve();
         self.show_members(at).await;
         self.outbox.observe(Event::Installed {
             at,

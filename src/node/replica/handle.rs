@@ -48,13 +48,21 @@ pub(crate) struct Shard {
 /// The way to a node's replica of the system group, which a repair replaces. Whatever is derived from its state belongs to one
 /// [`Shard`], and must be derived again from the next one.
 #[derive(Clone)]
-pub(crate) struct SystemLink(pub(super) watch::Sender<Option<Arc<Shard>>>);
+pub(crate) struct SystemLink(pub watch::Sender<Option<Arc<Shard>>>);
 
 impl SystemLink {
     /// Returns the present replica.
     pub fn get(&self) -> Arc<Shard> {
         let present = self.0.borrow().clone();
         present.expect("the replica of the system group is assembled first")
+    }
+
+    /// Lets its watches see what the replicas of this node have applied.
+    pub fn resolve(&self) {
+        let present = self.0.borrow().clone();
+        if let Some(present) = present {
+            present.reader.resolve();
+        }
     }
 
     /// Returns true if `replica` is the present one.

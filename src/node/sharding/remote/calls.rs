@@ -131,7 +131,7 @@ impl Calls {
         // The caller may be giving up.
         let _ = pending.waiter.send((from, answer));
         if is_for_feed {
-            self.system.get().reader.resolve();
+            self.system.resolve();
         }
     }
 

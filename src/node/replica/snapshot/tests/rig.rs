@@ -19,6 +19,7 @@ use crate::{
         pace::ScanPace,
         replica::{
             applier::{Applier, ApplierJob},
+            handle::SystemLink,
             inputs::StageCompletion,
             outbox::Outbox,
             sent_answers::SentAnswers,
@@ -124,7 +125,7 @@ impl Receiving {
         let (_, jobs) = channel::<ApplierJob>(1);
         let machine = open(&disk).await;
         let applier = Applier {
-            system: machine.reader(),
+            system: SystemLink(watch::Sender::new(None)),
             roster: watch::channel(Roster::default()).0,
             machine,
             outbox: outbox(TO, &wire),
