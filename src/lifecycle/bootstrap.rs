@@ -83,15 +83,14 @@ pub async fn bootstrap(
     dialer: &Dialer,
 ) -> Result<LocalMember, StartError> {
     let own = config.member();
-    let rng = &dialer.rng;
-    let founders = founders(config);
+
     // Checked before the cluster is contacted: with an unusable directory every start would add a member.
     let unusable = |error| StartError::in_data_dir(config, error);
     let must_return = node::must_return(disk).await?;
     let owner = node::look(disk.as_ref()).await.map_err(unusable)?;
     if let Some(owner) = owner.filter(|_| !must_return) {
         check_owner(config, &own, &owner).map_err(|error| unusable(error.into()))?;
-        return Ok(restarted(config, &owner, founders));
+        return Ok(restarted(config, &owner));
     }
     let others = others(config, &own);
     if must_return || !config.join.is_empty() {
@@ -102,7 +101,7 @@ pub async fn bootstrap(
         return Ok(member);
     }
     if founds(config, dialer).await {
-        return Ok(founding(own.id, founders, rng));
+        return Ok(founding_member(config, &dialer.rng));
     }
     // It has started before, or was removed. Or its name has a new id, which it asked for before it stopped again.
     tracing::warn!("{} has an empty disk and joins as a new member", own.name);
@@ -133,12 +132,10 @@ async fn founds(config: &Config, dialer: &Dialer) -> bool {
     if own.id == NodeId(0) {
         return false;
     }
-    match discover(config, &others(config, &own), dialer).await {
-        None => true,
-        Some(members) => {
-            founder(&members, &own).is_some_and(|member| !member.started && member.id == own.id.0)
-        }
-    }
+    // The list may be stale: there may be no leader, and the lost disk of this node may be the reason.
+    let lists = known_members(config, &others(config, &own), dialer).await;
+    let is_unstarted = |member: &pb::Member| !member.started && member.id == own.id.0;
+    (lists.first()).is_none_or(|list| founder(&list.members, &own).is_some_and(is_unstarted))
 }
 
 /// Returns the member that a node with an empty disk is. The others learn its name when it has started.
@@ -170,7 +167,12 @@ fn check_owner(
 
 /// Returns the configured member as a founder whose data directory is empty.
 pub fn founding_member(config: &Config, rng: &Rng) -> LocalMember {
-    founding(config.member().id, founders(config), rng)
+    LocalMember {
+        node: config.member().id,
+        data_dir_id: new_data_dir_id(rng),
+        members: founders(config),
+        founders: founders(config),
+    }
 }
 
 /// Returns the initial members. Those whose address for clients is unknown publish it when they start.
@@ -194,16 +196,6 @@ pub(super) fn founder_addresses(config: &Config) -> impl Iterator<Item = &String
         .iter()
         .filter(|member| has_client_address(member));
     members.map(|member| &member.client)
-}
-
-/// Returns a founder with an empty data directory.
-fn founding(node: NodeId, founders: Members, rng: &Rng) -> LocalMember {
-    LocalMember {
-        node,
-        data_dir_id: new_data_dir_id(rng),
-        members: founders.clone(),
-        founders,
-    }
 }
 
 /// Returns a node with an empty data directory that takes the place `node` among `members`. `listed` is a list that a
@@ -235,7 +227,7 @@ pub(super) fn new_data_dir_id(rng: &Rng) -> u64 {
 
 /// Returns the member that owns the data directory. The id in the directory takes precedence over the configured
 /// one.
-fn restarted(config: &Config, owner: &Identity, founders: Members) -> LocalMember {
+fn restarted(config: &Config, owner: &Identity) -> LocalMember {
     let Identity {
         node, data_dir_id, ..
     } = *owner;
@@ -248,36 +240,20 @@ fn restarted(config: &Config, owner: &Identity, founders: Members) -> LocalMembe
             node.0
         );
     }
+    let founders = founders(config);
     let is_founder = founders
         .get(node)
         .is_some_and(|founder| founder.name == own.name);
-    if is_founder {
-        return LocalMember {
-            node,
-            data_dir_id,
-            members: founders.clone(),
-            founders,
-        };
-    }
     // The configured addresses of the others are used until the log is read.
-    let others = founders.iter().filter(|founder| founder.name != own.name);
+    let known = founders
+        .iter()
+        .filter(|it| is_founder || it.name != own.name);
     LocalMember {
         node,
         data_dir_id,
-        members: Members::founding(others.cloned()),
-        founders: Members::default(),
+        members: Members::founding(known.cloned()),
+        founders: Some(founders).filter(|_| is_founder).unwrap_or_default(),
     }
-}
-
-/// Asks `addresses` for the members of their cluster. The list may be stale: there may be no leader, and the lost
-/// disk of this node may be the reason.
-async fn discover(
-    config: &Config,
-    addresses: &[String],
-    dialer: &Dialer,
-) -> Option<Vec<pb::Member>> {
-    let lists = known_members(config, addresses, dialer).await;
-    lists.into_iter().next().map(|list| list.members)
 }
 
 /// Asks every address for the members as the node there knows them. Returns the lists of nodes in this cluster that know

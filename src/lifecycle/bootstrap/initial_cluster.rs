@@ -102,7 +102,7 @@ async fn resume(
         node::write_identity(disk.as_ref(), &owner).await?;
     }
     check_owner(config, &own, &owner)?;
-    Ok(restarted(config, &owner, super::founders(config)))
+    Ok(restarted(config, &owner))
 }
 
 /// Returns the peer addresses of the other initial members.
