@@ -75,8 +75,12 @@ impl AssembledNode {
             schedule,
         };
         if backups.schedule.archive_log {
-            self.tasks.spawn(backups.log_archiver(data_dir_id).run());
-            self.archiver = Some(backups.log_archiver(data_dir_id));
+            let archiver = LogArchiver {
+                backups: backups.clone(),
+                data_dir_id,
+            };
+            self.tasks.spawn(archiver.clone().run());
+            self.archiver = Some(archiver);
         }
         self.tasks.spawn(backups.run());
     }

@@ -12,21 +12,14 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
-use super::backup_observer::BackupObserver;
+use super::scheduled_backups::ScheduledBackups;
 use crate::{
-    backup::{
-        BackupCatalog, BackupError, BackupStore, CompleteBackup, LeaderClocks, LogMark,
-        ManifestCache, contained,
-    },
-    env::{Clock, rare, task::timeout},
-    gateway::Gateway,
+    backup::{BackupCatalog, BackupError, CompleteBackup, LeaderClocks, LogMark, contained},
+    env::{rare, task::timeout},
     node::RaftStatus,
     types::{Index, Revision},
 };
@@ -50,18 +43,12 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_millis(500);
 const FINISH_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The task that archives the log while this node leads.
+#[derive(Clone)]
 pub(super) struct LogArchiver {
-    pub gateway: Gateway,
+    /// The schedule whose backups it continues.
+    pub backups: ScheduledBackups,
     /// The id of this node's data directory.
     pub data_dir_id: u64,
-    pub store: BackupStore,
-    pub manifests: ManifestCache,
-    /// The time between two backups.
-    pub every_ms: u64,
-    pub clock: Clock,
-    pub observer: Arc<dyn BackupObserver>,
-    /// Set while the log does not reach back to the end of the archive.
-    pub is_cut: Arc<AtomicBool>,
 }
 
 /// A log to which entries are added.
@@ -87,14 +74,17 @@ impl LogArchiver {
     /// Archives the log as long as the node runs.
     pub async fn run(self) {
         let segments = rare::bound("segments per backup", SEGMENTS_PER_BACKUP_MIN, 1) as u64;
-        let pause_ms = (self.every_ms / segments).clamp(50, SEGMENT_MS_MAX);
+        let pause_ms = (self.backups.schedule.every_ms / segments).clamp(50, SEGMENT_MS_MAX);
         let mut open = None;
         loop {
-            self.clock.sleep(Duration::from_millis(pause_ms)).await;
+            self.backups
+                .clock
+                .sleep(Duration::from_millis(pause_ms))
+                .await;
             if !self.leads() {
                 // Others may continue meanwhile.
                 open = None;
-                self.is_cut.store(false, Ordering::Relaxed);
+                self.backups.is_log_cut.store(false, Ordering::Relaxed);
             } else if let Err(error) = contained(self.step(&mut open)).await {
                 self.report(&error);
             }
@@ -115,7 +105,8 @@ impl LogArchiver {
     async fn step(&self, open: &mut Option<OpenLog>) -> Result<(), BackupError> {
         // The only member that a backup names may be removed while this step waits.
         let mut ids = self.member_ids();
-        let catalog = BackupCatalog::read_cached(&self.store, &self.manifests).await?;
+        let (store, manifests) = (&self.backups.store, &self.backups.manifests);
+        let catalog = BackupCatalog::read_cached(store, manifests).await?;
         let end = self.step_end().await;
         ids.extend(self.member_ids());
         let mut series = catalog.series(&ids);
@@ -130,10 +121,10 @@ impl LogArchiver {
         let is_new = !log.is_marked;
         let is_whole = self.archive(&mut log, end).await?;
         if let Some(time_ms) = end.time_ms.filter(|_| is_whole && self.leads()) {
-            self.observer.archived_until(time_ms);
+            self.backups.observer.archived_until(time_ms);
         }
         let is_cut = !is_whole && self.leads();
-        let was_cut = self.is_cut.swap(is_cut, Ordering::Relaxed);
+        let was_cut = self.backups.is_log_cut.swap(is_cut, Ordering::Relaxed);
         if is_cut && !was_cut {
             tracing::warn!(
                 "the log does not reach back to entry {}, the last archived one: later timestamps can be restored from the \
@@ -153,7 +144,7 @@ impl LogArchiver {
     /// Returns the ids of the members' data directories; none unless this node's is among them. At first the survivor of a forced
     /// cluster knows the ids of the lost one, whose log it does not continue.
     fn member_ids(&self) -> BTreeSet<u64> {
-        let mut ids: BTreeSet<u64> = self.gateway.members().data_dir_ids().collect();
+        let mut ids = BTreeSet::from_iter(self.backups.gateway.members().data_dir_ids());
         if !ids.contains(&self.data_dir_id) {
             ids.clear();
         }
@@ -180,7 +171,8 @@ impl LogArchiver {
         before: Option<&CompleteBackup>,
     ) -> Result<OpenLog, BackupError> {
         let before = before.map(|before| &before.name[..]);
-        let mark = self.store.resume_log(&backup.name, backup.at(), before);
+        let store = &self.backups.store;
+        let mark = store.resume_log(&backup.name, backup.at(), before);
         Ok(OpenLog {
             mark: mark.await?,
             backup: backup.name.clone(),
@@ -189,14 +181,14 @@ impl LogArchiver {
     }
 
     async fn step_end(&self) -> StepEnd {
-        let time_ms = self.clock.wall_ms();
+        let time_ms = self.backups.clock.wall_ms();
         // Read before the index, so that it is no later one.
-        let shards = self.gateway.status().shards;
+        let shards = self.backups.gateway.status().shards;
         let revision = shards.first().map_or(0, |shard| shard.revision);
         let least = Duration::from_millis(100);
         let within = rare::interval("confirmation of an archive", CONFIRM_TIMEOUT, least);
-        let context = self.gateway.context(within);
-        let is_current = self.gateway.latest_settings(&context).await.is_ok();
+        let context = self.backups.gateway.context(within);
+        let is_current = self.backups.gateway.latest_settings(&context).await.is_ok();
         StepEnd {
             index: self.raft().map_or(0, |raft| raft.applied),
             time_ms: is_current.then_some(time_ms),
@@ -206,20 +198,21 @@ impl LogArchiver {
 
     /// Adds entries to a log, at least up to `end`, and marks it. Returns false if the log of this node does not reach back.
     async fn archive(&self, log: &mut OpenLog, end: StepEnd) -> Result<bool, BackupError> {
+        let (gateway, store) = (&self.backups.gateway, &self.backups.store);
         if log.mark.at.index > end.index {
             // Another node is further.
             return Ok(true);
         }
         let clocks = loop {
             let bytes = rare::bound("archived segment", SEGMENT_BYTES, 1 << 10);
-            let applied = self.gateway.applied_after(log.mark.at, bytes).await;
+            let applied = gateway.applied_after(log.mark.at, bytes).await;
             let applied = applied.map_err(|error| BackupError::Unavailable(error.to_string()))?;
             let Some(applied) = applied else {
                 return Ok(false);
             };
             let now = LeaderClocks {
-                term: self.gateway.term(),
-                time_ms: self.clock.wall_ms(),
+                term: gateway.term(),
+                time_ms: self.backups.clock.wall_ms(),
                 log_time_ms: applied.log_time_ms,
             };
             // Only the log time of an established leader is that of its term.
@@ -229,11 +222,11 @@ impl LogArchiver {
             }
             if !log.is_marked {
                 // Segments without a mark would count as complete until the time at which they were written.
-                self.store.advance_mark(&log.backup, log.mark).await?;
+                store.advance_mark(&log.backup, log.mark).await?;
                 log.is_marked = true;
             }
             let segment = log.mark.segment(applied, now.term, now.time_ms);
-            log.mark.at = self.store.archive(&log.backup, segment).await?;
+            log.mark.at = store.archive(&log.backup, segment).await?;
             if log.mark.at.index >= end.index {
                 break clocks;
             }
@@ -241,24 +234,24 @@ impl LogArchiver {
         log.mark.time_ms = end.time_ms.unwrap_or(log.mark.time_ms);
         log.mark.revision = log.mark.revision.max(end.revision);
         log.mark.clocks = clocks.or(log.mark.clocks);
-        self.store.advance_mark(&log.backup, log.mark).await?;
+        store.advance_mark(&log.backup, log.mark).await?;
         log.is_marked = true;
-        self.store.remove_orphaned_log(&log.backup).await?;
+        store.remove_orphaned_log(&log.backup).await?;
         Ok(true)
     }
 
     fn report(&self, error: &BackupError) {
-        self.observer.archive_failed(error);
+        self.backups.observer.archive_failed(error);
         tracing::warn!("the log is not archived: {error}");
     }
 
     fn leads(&self) -> bool {
-        let node = self.gateway.status().node;
+        let node = self.backups.gateway.status().node;
         self.raft().is_some_and(|raft| raft.leader == Some(node))
     }
 
     fn raft(&self) -> Option<RaftStatus> {
-        let shards = self.gateway.status().shards;
+        let shards = self.backups.gateway.status().shards;
         shards.into_iter().next().map(|shard| shard.raft)
     }
 }

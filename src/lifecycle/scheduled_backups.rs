@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use super::{backup_observer::BackupObserver, log_archiver::LogArchiver};
+use super::backup_observer::BackupObserver;
 use crate::{
     backup::{
         BackupCatalog, BackupError, BackupManifest, BackupStore, BackupWriter, ManifestCache,
@@ -46,6 +46,7 @@ const RETRY_MS_MIN: usize = 5_000;
 const POLL_MS: u64 = 100;
 
 /// The task that takes backups when this node has the duty.
+#[derive(Clone)]
 pub(super) struct ScheduledBackups {
     pub gateway: Gateway,
     pub store: BackupStore,
@@ -76,20 +77,6 @@ fn turn_ms(
 }
 
 impl ScheduledBackups {
-    /// Returns the task that archives the changes between the backups.
-    pub fn log_archiver(&self, data_dir_id: u64) -> LogArchiver {
-        LogArchiver {
-            data_dir_id,
-            gateway: self.gateway.clone(),
-            store: self.store.clone(),
-            manifests: self.manifests.clone(),
-            every_ms: self.schedule.every_ms,
-            clock: self.clock.clone(),
-            observer: self.observer.clone(),
-            is_cut: self.is_log_cut.clone(),
-        }
-    }
-
     /// Takes backups as long as the node runs.
     pub async fn run(self) {
         let every_ms = self.schedule.every_ms;
