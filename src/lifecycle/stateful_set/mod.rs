@@ -47,7 +47,7 @@ use super::{Dialer, PeerPorts};
 use crate::{
     cluster::{AdminCommand, Member},
     config::ConfigError,
-    env::{Clock, rare, task::timeout},
+    env::{rare, task::timeout},
     gateway::{Gateway, SHARD},
     machine::Caller,
     node::Node,
@@ -86,7 +86,6 @@ pub struct StatefulSet {
     dialer: Dialer,
     /// Asks those that serve no clients any more whether they still vote.
     peer_ports: Arc<dyn PeerPorts>,
-    clock: Clock,
 }
 
 impl StatefulSet {
@@ -104,7 +103,6 @@ impl StatefulSet {
             name: name.to_owned(),
             ordinal,
             api: KubernetesApi::new(server),
-            clock: dialer.clock.clone(),
             dialer,
             peer_ports,
         }
@@ -136,7 +134,7 @@ impl StatefulSet {
                 return;
             }
             tracing::warn!("the majority may depend on this node, so it keeps voting: {reason}");
-            self.clock.sleep(CHECK_PAUSE).await;
+            self.dialer.clock.sleep(CHECK_PAUSE).await;
             has_waited = true;
         };
         // The pod may be wanted after all. If a rollout stops it, the majority did not depend on it yet when it had its turn.
@@ -171,7 +169,7 @@ impl StatefulSet {
                     && !gateway.members().was_removed(node)
                 {
                     tracing::warn!("{next} is not removed yet: {reason}");
-                    self.clock.sleep(PAUSE).await;
+                    self.dialer.clock.sleep(PAUSE).await;
                 }
             }
         };
@@ -187,7 +185,7 @@ impl StatefulSet {
     /// Records that the cluster has formed. Then removes members whose pods were scaled away, as long as this node leads.
     pub async fn maintain(self, host: Node, gateway: Gateway) {
         while !gateway.has_leader() {
-            self.clock.sleep(PAUSE).await;
+            self.dialer.clock.sleep(PAUSE).await;
         }
         let mut is_recorded = false;
         loop {
@@ -199,7 +197,7 @@ impl StatefulSet {
                 }
             }
             let interval = rare::interval("check for members without a pod", CHECK_INTERVAL, PAUSE);
-            self.clock.sleep(interval).await;
+            self.dialer.clock.sleep(interval).await;
             if host.leader(SHARD) != Some(host.id()) {
                 continue;
             }

@@ -78,7 +78,7 @@ impl StatefulSet {
                     self.pod()
                 );
             }
-            self.clock.sleep(CHECK_PAUSE).await;
+            self.dialer.clock.sleep(CHECK_PAUSE).await;
         }
     }
 
