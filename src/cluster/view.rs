@@ -133,7 +133,8 @@ impl ClusterView {
     }
 
     /// Returns the last list in this node's log.
-    pub(super) fn newest(&self) -> &Members {
+    #[doc(hidden)]
+    pub fn newest(&self) -> &Members {
         match self.pending.is_empty() {
             true => &self.agreed,
             false => &self.pending,

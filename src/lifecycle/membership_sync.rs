@@ -228,14 +228,8 @@ impl MembershipSync {
         loop {
             let (listed, announced) = {
                 let view = view.borrow();
-                let members = match view.pending.is_empty() {
-                    true => &view.agreed,
-                    false => &view.pending,
-                };
-                (
-                    PeerUrlSource::List.entry(&own, members).peer,
-                    view.peer_url.clone(),
-                )
+                let entry = PeerUrlSource::List.entry(&own, view.newest());
+                (entry.peer, view.peer_url.clone())
             };
             let is_current = listed == own.peer
                 || self.gateway.has_caught_up()
