@@ -68,13 +68,8 @@ impl Gateway {
         if !settings.auth.is_unrestricted(&context.caller) {
             self.check_lease_holder(id, context).await?;
         }
-        match self
-            .ask_for_leases(LeaseRequest::KeepAlive(id), context)
-            .await?
-        {
-            LeaseResult::Lease(time) => Ok(time),
-            _ => Err(mismatched()),
-        }
+        let request = LeaseRequest::KeepAlive(id);
+        time_of(self.ask_for_leases(request, context).await?)
     }
 
     /// Returns the times of a lease, or `None` if it does not exist or has ended. The deadline of a key counts as a lease, so that
@@ -95,13 +90,8 @@ impl Gateway {
                 remaining_s: (remaining_ms / 1_000).clamp(1, LEASE_TTL_MAX),
             }));
         }
-        match self
-            .ask_for_leases(LeaseRequest::TimeToLive(id), context)
-            .await?
-        {
-            LeaseResult::Lease(time) => Ok(time),
-            _ => Err(mismatched()),
-        }
+        let request = LeaseRequest::TimeToLive(id);
+        time_of(self.ask_for_leases(request, context).await?)
     }
 
     /// Returns the ids of all leases, ascending. Users see those of keys that they may read.
@@ -223,6 +213,14 @@ impl Gateway {
         let time_ms = self.clock.wall_ms() & ((1 << ID_TIME_BITS) - 1);
         let node = self.host.id().0 << (ID_TIME_BITS + ID_COUNT_BITS);
         ((node | time_ms << ID_COUNT_BITS | count) & i64::MAX as u64) as i64
+    }
+}
+
+/// Returns the times in the reply to a request about one lease.
+fn time_of(result: LeaseResult) -> GatewayResult<Option<LeaseTime>> {
+    match result {
+        LeaseResult::Lease(time) => Ok(time),
+        _ => Err(mismatched()),
     }
 }
 
