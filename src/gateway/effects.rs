@@ -140,10 +140,8 @@ impl Gateway {
         visit: impl Fn(&mut T, &[u8], u64),
     ) -> GatewayResult<(Revision, T)> {
         let scan = Box::pin(reader.visit_deadlines(before_ms, visit));
-        match (self.await_shards(reader, &KeyRange::all(), context, scan)).await? {
-            Ok(found) => Ok(found),
-            Err(error) => Err(self.read_error(error, &context.caller).await.into()),
-        }
+        let result = (self.await_shards(reader, &KeyRange::all(), context, scan)).await?;
+        self.read_result(result, context).await
     }
 
     /// Waits until this node's estimate of the log time can judge the deadlines of these keys.
