@@ -24,9 +24,9 @@ pub enum GatewayError {
     NoSpace,
     #[error("{0}")]
     TooLarge(String),
-    #[error("the outcome is unknown: {0}")]
+    #[error("{}", RequestError::Unknown(.0.to_string()))]
     Unknown(Reason),
-    #[error("this node has failed: {0}")]
+    #[error("{}", RequestError::Failed(.0.clone()))]
     Failed(String),
 }
 
