@@ -11,7 +11,7 @@ use crate::{
     api::etcd::{key_value, not_done, signed},
     env::task::{Sender, channel, select, sleep, watch},
     gateway::admission::spawn_for_client,
-    gateway::{QueuePlace, RequestContext},
+    gateway::{GatewayResult, QueuePlace, RequestContext},
     machine::{Caller, Compare, KeyRange, Op, Relation, Target, Txn},
     proto::{
         etcdserverpb::ResponseHeader,
@@ -98,18 +98,12 @@ impl ConcurrencyService {
         name: Bytes,
         caller: Caller,
         responses: &Sender<Result<LeaderResponse, Status>>,
-    ) {
+    ) -> GatewayResult {
         let gateway = &self.frontend.gateway;
         let mut last = None;
         loop {
             let context = self.frontend.step_context(&caller);
-            let (head, revision) = match gateway.head_of_queue(&name, &context).await {
-                Ok(found) => found,
-                Err(error) => {
-                    let _ = responses.send(Err(errors::of_request(error))).await;
-                    return;
-                }
-            };
+            let (head, revision) = gateway.head_of_queue(&name, &context).await?;
             if let Some(head) = head
                 && last != Some(head.mod_revision)
             {
@@ -119,13 +113,10 @@ impl ConcurrencyService {
                     kv: Some(key_value(head)),
                 };
                 if responses.send(Ok(response)).await.is_err() {
-                    return;
+                    return Ok(());
                 }
             }
-            if let Err(error) = gateway.await_queue_change(&name, revision, &caller).await {
-                let _ = responses.send(Err(errors::of_request(error))).await;
-                return;
-            }
+            gateway.await_queue_change(&name, revision, &caller).await?;
         }
     }
 }
@@ -231,11 +222,16 @@ impl Election for ConcurrencyService {
         let (service, name) = (self.clone(), request.into_inner().name);
         let (responses, stream) = channel(1);
         spawn_for_client(async move {
+            let observe = async {
+                if let Err(error) = service.observe_leader(name, caller, &responses).await {
+                    let _ = responses.send(Err(errors::of_request(error))).await;
+                }
+            };
             select! {
                 biased;
                 status = interruption => drop(responses.send(Err(status)).await),
                 () = responses.closed() => {}
-                () = service.observe_leader(name, caller, &responses) => {}
+                () = observe => {}
             }
         });
         Ok(Response::new(ReceiverStream::new(stream)))
