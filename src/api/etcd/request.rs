@@ -189,11 +189,8 @@ fn branch(
     requests: Vec<pb::RequestOp>,
     depth: usize,
 ) -> Result<(Vec<Op>, Vec<ResultStep>), InvalidRequest> {
-    let ops: Vec<(Op, ResultStep)> = requests
-        .into_iter()
-        .map(|request| operation(request, depth))
-        .collect::<Result<_, _>>()?;
-    Ok(ops.into_iter().unzip())
+    let requests = requests.into_iter();
+    requests.map(|request| operation(request, depth)).collect()
 }
 
 fn operation(request: pb::RequestOp, depth: usize) -> Result<(Op, ResultStep), InvalidRequest> {
