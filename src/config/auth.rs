@@ -4,7 +4,7 @@ use std::{ops::RangeInclusive, path::PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ConfigError, go_duration_ns};
+use super::{ConfigError, error::check_range, go_duration_ns};
 
 /// The values of `auth.bcrypt_cost`. At the highest one a login takes about a minute.
 pub const BCRYPT_COSTS: RangeInclusive<u32> = 4..=20;
@@ -55,27 +55,11 @@ impl Auth {
     /// Validates the settings. Errors: the first invalid field.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         self.jwt()?;
-        for (field, value, range, unit) in [
-            (
-                "auth.token_ttl_s",
-                self.token_ttl_s,
-                1..=31_536_000,
-                "seconds",
-            ),
-            // The range of the algorithm, up to what takes a minute.
-            (
-                "auth.bcrypt_cost",
-                self.bcrypt_cost.into(),
-                u64::from(*BCRYPT_COSTS.start())..=u64::from(*BCRYPT_COSTS.end()),
-                "steps",
-            ),
-        ] {
-            if !range.contains(&value) {
-                let remedy = format!("use {} to {} {unit}", range.start(), range.end());
-                return Err(ConfigError::new(field, value, "is out of range", &remedy));
-            }
-        }
-        Ok(())
+        let ttls = 1..=31_536_000;
+        check_range("auth.token_ttl_s", self.token_ttl_s, ttls, "seconds")?;
+        // The range of the algorithm, up to what takes a minute.
+        let costs = u64::from(*BCRYPT_COSTS.start())..=u64::from(*BCRYPT_COSTS.end());
+        check_range("auth.bcrypt_cost", self.bcrypt_cost.into(), costs, "steps")
     }
 
     /// Returns the options of JSON web tokens; `None` for simple tokens.

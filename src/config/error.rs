@@ -1,6 +1,6 @@
 //! The error of an invalid configuration.
 
-use std::fmt::Display;
+use std::{fmt::Display, ops::RangeInclusive};
 
 use thiserror::Error;
 
@@ -28,4 +28,19 @@ impl ConfigError {
             remedy: remedy.to_owned(),
         }
     }
+}
+
+/// Errors: the value of a field is outside its range. The remedy names the range, followed by the unit.
+pub(super) fn check_range(
+    field: &str,
+    value: u64,
+    range: RangeInclusive<u64>,
+    unit: &str,
+) -> Result<(), ConfigError> {
+    if range.contains(&value) {
+        return Ok(());
+    }
+    let remedy = format!("use {} to {} {unit}", range.start(), range.end());
+    let problem = "is out of range";
+    Err(ConfigError::new(field, value, problem, remedy.trim_end()))
 }

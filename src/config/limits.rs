@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::ConfigError;
+use super::{ConfigError, error::check_range};
 
 /// The size of the longest key that a store can have, in bytes. `key_bytes_max` restricts new writes further.
 pub const KEY_BYTES_MAX: usize = 64 << 10;
@@ -183,15 +183,7 @@ impl Limits {
             request_timeout_ms: 1..=600_000, "milliseconds";
         };
         for (name, value, range, unit) in bounds {
-            if !range.contains(&value) {
-                let (least, most) = range.into_inner();
-                return Err(ConfigError::new(
-                    &format!("limits.{name}"),
-                    value,
-                    "is out of range",
-                    format!("use {least} to {most} {unit}").trim_end(),
-                ));
-            }
+            check_range(&format!("limits.{name}"), value, range, unit)?;
         }
         self.check_election()
     }
