@@ -14,17 +14,15 @@ use crate::{
     types::NodeId,
 };
 
+/// The first byte.
+pub(super) const CALL: u8 = 0;
+
 /// The cluster, the sender and the receiver of a call.
 pub type CallAddress = (u64, NodeId, NodeId);
 
-/// Returns true if a frame contains a call instead of an envelope.
-pub fn is_call(frame: &[u8]) -> bool {
-    frame.first() == Some(&0)
-}
-
 /// Encodes a call as a frame, and chooses its lane.
 pub fn encode_call(address: CallAddress, call: &ShardCall) -> (Lane, Bytes) {
-    let mut frame = begin_frame(0, address);
+    let mut frame = begin_frame(CALL, address);
     call.encode(&mut frame);
     frame.extend(codec::checksum(&frame).to_le_bytes());
     let lane = match call.is_bulky() {

@@ -13,7 +13,7 @@ use super::{
 use crate::codec::{self, put_varint};
 
 /// The first byte.
-const CLAIM: u8 = 1;
+pub(super) const CLAIM: u8 = 1;
 
 /// The wish of a writer that others leave some slots alone for a moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,11 +24,6 @@ pub struct SlotClaim {
     pub losses: u64,
     /// The slots, ascending. Without any, the claim has ended.
     pub slots: Vec<u16>,
-}
-
-/// Returns true if a frame contains a claim.
-pub fn is_claim(frame: &[u8]) -> bool {
-    frame.first() == Some(&CLAIM)
 }
 
 /// Encodes a claim as a frame.

@@ -4,9 +4,11 @@ use bytes::Bytes;
 
 use super::{
     ConvertError, Envelope, PeerBody, RelayedFrame, SlotClaim,
-    call::CallAddress,
-    convert::notice::{decode_notice, is_notice},
-    decode, decode_call, decode_claim, is_call, is_claim,
+    call::{CALL, CallAddress},
+    claim::CLAIM,
+    convert::notice::{NOTICE, decode_notice},
+    decode, decode_call, decode_claim,
+    relay::RELAYED,
 };
 use crate::{machine::ShardCall, raft::Notice, types::ShardId};
 
@@ -28,27 +30,30 @@ pub enum PeerFrame {
 impl PeerFrame {
     /// Decodes a frame. Errors: it is invalid, or names another cluster, sender or receiver than `expected`.
     pub fn decode(frame: Bytes, expected: CallAddress) -> Result<PeerFrame, ConvertError> {
-        if RelayedFrame::is_one(&frame) {
-            return RelayedFrame::decode(frame).map(PeerFrame::Relayed);
-        }
-        let (address, content) = if is_call(&frame) {
-            let (address, call) = decode_call(frame)?;
-            (address, PeerFrame::Call(call))
-        } else if is_claim(&frame) {
-            let (address, claim) = decode_claim(frame)?;
-            (address, PeerFrame::Claim(claim))
-        } else if is_notice(&frame) {
-            let (address, shard, notice) = decode_notice(frame)?;
-            (address, PeerFrame::Notice(shard, notice))
-        } else {
-            let Envelope {
-                cluster,
-                shard,
-                from,
-                to,
-                body,
-            } = decode(frame)?;
-            ((cluster, from, to), PeerFrame::Replica(shard, body))
+        let (address, content) = match frame.first().copied() {
+            Some(RELAYED) => return RelayedFrame::decode(frame).map(PeerFrame::Relayed),
+            Some(CALL) => {
+                let (address, call) = decode_call(frame)?;
+                (address, PeerFrame::Call(call))
+            }
+            Some(CLAIM) => {
+                let (address, claim) = decode_claim(frame)?;
+                (address, PeerFrame::Claim(claim))
+            }
+            Some(NOTICE) => {
+                let (address, shard, notice) = decode_notice(frame)?;
+                (address, PeerFrame::Notice(shard, notice))
+            }
+            _ => {
+                let Envelope {
+                    cluster,
+                    shard,
+                    from,
+                    to,
+                    body,
+                } = decode(frame)?;
+                ((cluster, from, to), PeerFrame::Replica(shard, body))
+            }
         };
         match address == expected {
             true => Ok(content),

@@ -24,9 +24,9 @@ use sisyphus_proto::generated as proto;
 use sisyphus_raft as raft;
 
 #[doc(hidden)]
-pub use call::{decode_call, encode_call, is_call};
+pub use call::{decode_call, encode_call};
 #[doc(hidden)]
-pub use claim::{SlotClaim, decode_claim, encode_claim, is_claim};
+pub use claim::{SlotClaim, decode_claim, encode_claim};
 #[doc(hidden)]
 pub use convert::notice::encode_notice;
 pub use convert::{ConvertError, FRAME_BYTES_MAX, decode, encode};

@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The first byte.
-const RELAYED: u8 = 2;
+pub(super) const RELAYED: u8 = 2;
 
 /// A frame on its way through a third node.
 #[derive(Clone, Debug, PartialEq, Eq)]

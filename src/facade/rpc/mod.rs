@@ -18,8 +18,7 @@ pub use sisyphus_cluster::{ClusterView as Me, PeerRejected as Refused};
 
 #[doc(hidden)]
 pub use sisyphus_wire::{
-    RelayedFrame, SlotClaim, decode_call, decode_claim, encode_call, encode_claim, is_call,
-    is_claim,
+    RelayedFrame, SlotClaim, decode_call, decode_claim, encode_call, encode_claim,
 };
 
 /// The generated protobuf types.

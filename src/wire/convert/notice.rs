@@ -31,17 +31,12 @@ use crate::{
 };
 
 /// The first byte.
-const NOTICE: u8 = 3;
+pub(crate) const NOTICE: u8 = 3;
 
 /// The padding of a probe and of its echo, in bytes. It fills whole packets of an Ethernet.
 const PADDING_BYTES: usize = 4 << 10;
 
 type Decoded<T> = std::result::Result<T, DecodeError>;
-
-/// Returns true if a frame contains a notice.
-pub(crate) fn is_notice(frame: &[u8]) -> bool {
-    frame.first() == Some(&NOTICE)
-}
 
 /// Encodes a notice of a shard's replica as a frame, and chooses its lane.
 pub fn encode_notice(cluster: u64, shard: ShardId, notice: &Notice) -> (Lane, Bytes) {
