@@ -3,7 +3,7 @@
 use crate::{
     cluster::{Members, Roster},
     machine::{Machine, members_of_command},
-    raft::{Entry, Payload},
+    raft::{Entry, Membership, Payload, Restored},
     types::LogPosition,
 };
 
@@ -11,7 +11,7 @@ use crate::{
 /// one. A node connects to these members before the entry is applied: one of them may lead, and be the only one
 /// that can report what is committed. Raft uses the last membership in the log in the same way (thesis §4.1).
 pub(crate) fn last_members(entries: &[Entry]) -> Option<(LogPosition, Members)> {
-    let lists = entries.iter().rev().filter_map(|entry| {
+    entries.iter().rev().find_map(|entry| {
         let list = match &entry.payload {
             Payload::Command { data, .. } => members_of_command(data)?,
             Payload::Membership(new) if !new.context.is_empty() => {
@@ -21,8 +21,14 @@ pub(crate) fn last_members(entries: &[Entry]) -> Option<(LogPosition, Members)> 
         };
         // An invalid list is reported when it is applied.
         Some((entry.at, list.ok()?))
-    });
-    lists.into_iter().next()
+    })
+}
+
+/// Returns the last membership in a log.
+pub(crate) fn last_membership(log: &Restored) -> &Membership {
+    let mut entries = log.entries.iter().rev();
+    let newest = entries.find_map(|entry| entry.payload.membership());
+    newest.unwrap_or(&log.base.membership)
 }
 
 /// Returns the membership that `machine` has applied. The entry at `since` was the last to change it.

@@ -32,7 +32,7 @@ use crate::{
         },
         files::remove_mark,
         log_store::{damaged_log, remnant::Continuation},
-        membership::last_members,
+        membership::{last_members, last_membership},
         shard::{SYSTEM, shard_dir},
     },
     raft::{Entry, HardState, Membership, Payload, Persist, Restored},
@@ -226,7 +226,7 @@ impl Survivor {
     /// Returns the batch that makes the node the only voter, and its effect.
     fn alone(mut self) -> Result<(Recovery, Persist), StartError> {
         let (shard, node) = (self.shard, self.node);
-        let membership = self.membership();
+        let membership = last_membership(&self.restored);
         if !membership.is_voter(node) {
             return Err(StartError::CannotRecover {
                 shard,
@@ -273,14 +273,6 @@ impl Survivor {
             ..Persist::default()
         };
         Ok((recovery, batch))
-    }
-
-    fn membership(&self) -> Membership {
-        let entries = self.restored.entries.iter().rev();
-        let newest = entries
-            .filter_map(|entry| entry.payload.membership())
-            .next();
-        newest.unwrap_or(&self.restored.base.membership).clone()
     }
 
     fn last(&self) -> LogPosition {

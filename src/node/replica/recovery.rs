@@ -11,7 +11,7 @@ use crate::{
             repair_marks::{Doubt, Repair, RepairCause, RepairMarks},
         },
         log_store::writer::WriterJob,
-        membership::last_members,
+        membership::{last_members, last_membership},
         replica::{repair::consistency_check::Doubts, resources::NodeResources},
         shard::{SYSTEM, shard_dir},
     },
@@ -246,11 +246,4 @@ fn are_founders_in_doubt(log: &Restored, applied: Index) -> bool {
         && !known.iter().any(is_change)
         && last_members(known).is_none();
     is_untold && (log.damaged || log.entries.iter().any(is_change))
-}
-
-/// Returns the last membership in a log.
-fn last_membership(log: &Restored) -> &Membership {
-    let mut entries = log.entries.iter().rev();
-    let newest = entries.find_map(|entry| entry.payload.membership());
-    newest.unwrap_or(&log.base.membership)
 }
