@@ -27,9 +27,7 @@ use crate::{
     machine::Machine,
     node::{
         LOG_DIR, LogStore, StartError,
-        data_dir::{
-            identity::write_identity, look, marker, reconcile::reconcile, removal, repair_marks,
-        },
+        data_dir::{identity::write_identity, look, marker, reconcile::reconcile, removal},
         files::remove_mark,
         log_store::{damaged_log, remnant::Continuation},
         membership::{last_members, last_membership},
@@ -125,14 +123,9 @@ pub(super) async fn force(
     clock: &Clock,
     skips_damage: bool,
 ) -> Result<ForcedCluster, StartError> {
-    let known = look(disk.as_ref()).await?;
-    let mut identity = known.ok_or(StartError::NothingToRecover)?;
+    let mut identity = super::usable_owner(&disk).await?;
     let disk = super::own_files(disk);
     let node = identity.node;
-    if removal::reason(&disk).await?.is_some() {
-        return Err(StartError::Removed(node.0));
-    }
-    repair_marks::check_survivor(&disk).await?;
     super::check_log_is_there(disk.as_ref()).await?;
     let (mut store, mut logs) = LogStore::open(disk.clone(), LOG_DIR, limits.segment_bytes).await?;
     super::check_unsharded(&logs, node)?;

@@ -178,6 +178,17 @@ fn check_founders(config: &NodeConfig) -> Result<(), StartError> {
     Err(StartError::NotMember(node.0, format!("{ids:?}")))
 }
 
+/// Returns the owner of a data directory that carries no mark against its use.
+async fn usable_owner(disk: &Arc<dyn Disk>) -> Result<Identity, StartError> {
+    let owner = look(disk.as_ref()).await?;
+    let owner = owner.ok_or(StartError::NothingToRecover)?;
+    if removal::reason(disk).await?.is_some() {
+        return Err(StartError::Removed(owner.node.0));
+    }
+    repair_marks::check_survivor(disk).await?;
+    Ok(owner)
+}
+
 /// Checks that a node which has started before still has its log, however short. Without the log it has forgotten
 /// its vote and the entries that it acknowledged, and could be part of a majority that forgot them.
 async fn check_log_is_there(disk: &dyn Disk) -> Result<(), StartError> {

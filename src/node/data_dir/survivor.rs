@@ -9,7 +9,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use super::{look, removal, replicas};
+use super::{replicas, usable_owner};
 use crate::{
     cluster::Members,
     config::Limits,
@@ -17,10 +17,7 @@ use crate::{
     machine::{Machine, MachineResources, ShardOrder, SlotMap, Snapshot},
     node::{
         Identity, LOG_DIR, LogStore, StartError,
-        data_dir::{
-            reconcile::reconcile,
-            repair_marks::{self, RepairMarks},
-        },
+        data_dir::{reconcile::reconcile, repair_marks::RepairMarks},
         shard::{SYSTEM, shard_dir},
     },
     raft::Restored,
@@ -198,6 +195,7 @@ async fn read_replicas(
 ) -> Result<(Identity, BTreeMap<ShardId, Machine>), StartError> {
     let disk: Arc<dyn Disk> = Arc::new(Overlay::new(disk));
     let owner = usable_owner(&disk).await?;
+    super::check_log_is_there(disk.as_ref()).await?;
     let disk = super::own_files(disk);
     // The log first: a running node only cuts it behind a state that is durable.
     let (mut store, mut logs) = LogStore::open(disk.clone(), LOG_DIR, limits.segment_bytes).await?;
@@ -250,16 +248,4 @@ async fn replay(shard: ShardId, log: &Restored, machine: &mut Machine) -> Result
         machine.settle().await.map_err(failed)?;
     }
     Ok(())
-}
-
-/// Returns the owner of a data directory that carries no mark against its use.
-async fn usable_owner(disk: &Arc<dyn Disk>) -> Result<Identity, StartError> {
-    let owner = look(disk.as_ref()).await?;
-    let owner = owner.ok_or(StartError::NothingToRecover)?;
-    if removal::reason(disk).await?.is_some() {
-        return Err(StartError::Removed(owner.node.0));
-    }
-    repair_marks::check_survivor(disk).await?;
-    super::check_log_is_there(disk.as_ref()).await?;
-    Ok(owner)
 }
