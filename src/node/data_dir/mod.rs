@@ -27,15 +27,15 @@ pub(super) mod restore;
 pub(super) mod salvage;
 pub(super) mod survivor;
 
-use std::{collections::BTreeMap, io::ErrorKind, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use self::identity::Claim;
 use crate::{
-    env::{Disk, DiskError},
+    env::Disk,
     machine::{Machine, ShardCommand},
     node::{
         Identity, LOG_DIR, LogStore, NodeConfig, StartError,
-        files::OLD_FILES,
+        files::{OLD_FILES, is_absent},
         log_store::damaged_log,
         shard::{SYSTEM, data_shards, shard_dir},
     },
@@ -192,7 +192,6 @@ async fn usable_owner(disk: &Arc<dyn Disk>) -> Result<Identity, StartError> {
 /// Checks that a node which has started before still has its log, however short. Without the log it has forgotten
 /// its vote and the entries that it acknowledged, and could be part of a majority that forgot them.
 async fn check_log_is_there(disk: &dyn Disk) -> Result<(), StartError> {
-    let is_absent = |error: &DiskError| error.kind == ErrorKind::NotFound;
     match disk.list(LOG_DIR).await {
         Ok(names)
             if names
