@@ -101,7 +101,7 @@ impl ConsistencyCheck {
         let mut check = ConsistencyCheck {
             hashes: Comparison::default(),
             digests: Comparison::new(doubts.is_disputed),
-            verification: Verification::new(),
+            verification: Verification::default(),
             trust: match doubts.is_unverified {
                 true => Trust::Unverified,
                 false => Trust::Verified,

@@ -68,9 +68,10 @@ async fn digest(scan: &mut DigestScan, pace: &ScanPace) -> Result<u64, MachineEr
 }
 
 /// The part of this replica in the last verification.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum ScanState {
     /// It has no digest of its present state, and computes none.
+    #[default]
     Missed,
     /// It has begun at this time, in microseconds.
     Running(u64),
@@ -88,6 +89,7 @@ struct MemberReport {
 }
 
 /// The progress of verifications, on this replica and on the others.
+#[derive(Default)]
 pub(super) struct Verification {
     /// The entry of the last verification, or of a later snapshot.
     index: Index,
@@ -106,20 +108,6 @@ pub(super) struct Verification {
 }
 
 impl Verification {
-    /// Creates the progress of a replica that starts.
-    pub fn new() -> Self {
-        Verification {
-            index: 0,
-            state: ScanState::Missed,
-            members: BTreeMap::new(),
-            slowest_us: None,
-            earliest_us: 0,
-            latest_us: 0,
-            proposed: LogPosition::default(),
-            voters: BTreeSet::new(),
-        }
-    }
-
     /// Records that the scan for an entry has begun. Its end may be known already.
     pub fn began(&mut self, index: Index, now_us: u64) {
         if index > self.index {
