@@ -9,7 +9,7 @@
 //! * Nothing is proposed from an undecided reservation on.
 //! * A replica of an earlier epoch proposes nothing once its node knows of the later one.
 
-use std::{collections::VecDeque, future::pending, pin::Pin, sync::Arc, time::Duration};
+use std::{collections::VecDeque, future::pending, pin::Pin, sync::Arc};
 
 use bytes::Bytes;
 
@@ -211,8 +211,7 @@ impl Sequencer {
             let last = outcome.ok()?.revision;
             (system.reader.reached(last).await).then_some((at.index, last))
         };
-        let ticks = SYSTEM_TIMEOUTS * group.limits.election_ticks;
-        let patience = Duration::from_millis(group.limits.tick_ms) * ticks;
+        let patience = group.limits.election_timeout() * SYSTEM_TIMEOUTS;
         self.allocation = Some(Allocation {
             writes,
             above,

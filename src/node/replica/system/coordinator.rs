@@ -259,8 +259,7 @@ impl Coordinator {
         }
         let ((waiter, reserved), (done, evaluation)) = (oneshot::channel(), oneshot::channel());
         proposer.pending.insert(at, Waiter::Local(waiter));
-        let ticks = SHARD_TIMEOUTS * group.limits.election_ticks;
-        let patience = Duration::from_millis(group.limits.tick_ms) * ticks;
+        let patience = group.limits.election_timeout() * SHARD_TIMEOUTS;
         let (reader, findings) = (self.reader.clone(), group.findings.clone());
         let mut _task = Tasks::default();
         let map = map.clone();
