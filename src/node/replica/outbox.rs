@@ -13,7 +13,7 @@ use crate::{
     },
     raft::{Message, Notice},
     rpc::{Envelope, ForwardReply, LeaderResult, PeerBody, encode, encode_notice},
-    types::{LogPosition, NodeId, ShardId},
+    types::{NodeId, ShardId},
 };
 
 /// The identity of a replica and its transport, which all its stages use.
@@ -73,7 +73,7 @@ impl Outbox {
     /// Sends the result of a request to its caller.
     pub(crate) fn answer(&self, waiter: Waiter, result: LeaderResult) {
         if let LeaderResult::Applied { at, .. } = &result {
-            self.acknowledged(*at);
+            self.observe(Event::Acknowledged { at: *at });
         }
         match waiter {
             // A request that timed out has dropped its receiver.
@@ -104,9 +104,5 @@ impl Outbox {
             let waiter = Waiter::Remote { to, origin, number };
             self.answer(waiter, LeaderResult::Unknown(reason.into()));
         }
-    }
-
-    fn acknowledged(&self, at: LogPosition) {
-        self.observe(Event::Acknowledged { at });
     }
 }
