@@ -104,7 +104,7 @@ impl MembershipSync {
     /// Starts the tasks. They run as long as the node.
     pub fn begin(self, tasks: &mut Tasks) {
         let own = self.published();
-        self.begin_as(own, PeerUrlSource::Configuration, None, tasks);
+        tasks.spawn(self.run(own, None));
     }
 
     /// Starts the tasks of a node with etcd's settings, which advertises `client`. Its configured peer URL is an initial
@@ -122,37 +122,28 @@ impl MembershipSync {
         if let Some(own) = own.clone() {
             tasks.spawn(self.clone().announce_listed_url(own));
         }
-        self.begin_as(own, PeerUrlSource::List, Some(ports), tasks);
+        tasks.spawn(self.run(own, Some(ports)));
     }
 
     fn published(&self) -> Option<Member> {
         published(&self.config, &self.local, self.host.supported_version())
     }
 
-    fn begin_as(
-        self,
-        own: Option<Member>,
-        source: PeerUrlSource,
-        ports: Option<Arc<dyn PeerPorts>>,
-        tasks: &mut Tasks,
-    ) {
-        let begin = move |sync: MembershipSync| sync.tasks(own.clone(), source, ports.clone());
-        let mut running = (self.host.system_replaced(), begin(self.clone()));
-        // All of them depend on the state of the system group.
-        tasks.spawn(async move {
-            loop {
-                running.0.await;
-                running = (self.host.system_replaced(), begin(self.clone()));
-            }
-        });
+    /// Runs the tasks anew for each replica of the system group, since all depend on its state. Only a node with etcd's settings
+    /// has `ports`.
+    async fn run(self, own: Option<Member>, ports: Option<Arc<dyn PeerPorts>>) {
+        loop {
+            let replaced = self.host.system_replaced();
+            let _tasks = self.clone().tasks(own.clone(), ports.clone());
+            replaced.await;
+        }
     }
 
-    fn tasks(
-        self,
-        own: Option<Member>,
-        source: PeerUrlSource,
-        ports: Option<Arc<dyn PeerPorts>>,
-    ) -> Tasks {
+    fn tasks(self, own: Option<Member>, ports: Option<Arc<dyn PeerPorts>>) -> Tasks {
+        let source = match ports {
+            Some(_) => PeerUrlSource::List,
+            None => PeerUrlSource::Configuration,
+        };
         let mut tasks = Tasks::default();
         let (host, directory) = (self.host.clone(), self.directory.clone());
         tasks.spawn(follow_members(host.clone(), directory.clone()));

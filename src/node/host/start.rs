@@ -12,8 +12,7 @@ use crate::{
         task::{Receiver, Tasks, channel, watch},
     },
     node::{
-        Environment, LOG_DIR, LogStore, Node, NodeConfig, NodeOptions, Sharding, StartError,
-        data_dir,
+        Environment, LogStore, Node, NodeConfig, NodeOptions, Sharding, StartError, data_dir,
         disk_space::{SpaceMonitor, file_systems},
         host::{NodeShared, claims::ClaimBoard},
         log_store::{
@@ -104,7 +103,7 @@ fn log_writer(node: &NodeResources, store: LogStore, jobs: Receiver<WriterJob>) 
         node: node.config.node,
         disk: node.disk.clone(),
         clock: node.clock.clone(),
-        dir: LOG_DIR,
+
         segment_bytes: limits.segment_bytes,
     };
     Writer::new(store, reopener, jobs, limits, node.failure.clone())

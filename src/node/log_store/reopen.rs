@@ -16,6 +16,7 @@ use std::{sync::Arc, time::Duration};
 use super::{LogStore, LogStoreError, replay::Replay};
 use crate::{
     env::{Clock, Disk, rare, space_of},
+    node::LOG_DIR,
     raft::Restored,
     types::{NodeId, ShardId},
     wal::read_records,
@@ -33,8 +34,7 @@ pub(crate) struct LogReopener {
     pub(crate) node: NodeId,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) clock: Clock,
-    /// The directory of the logs.
-    pub(crate) dir: &'static str,
+
     pub(crate) segment_bytes: usize,
 }
 
@@ -67,15 +67,15 @@ impl LogReopener {
     /// Reads the log of a shard whose replica has stopped, while the others continue. All batches must be committed. `None` if
     /// the files do not have what was written: only an opening can salvage them.
     pub(super) async fn read(&self, store: &LogStore, shard: ShardId) -> Option<Restored> {
-        let records = read_records(self.disk.as_ref(), self.dir).await.ok()?;
-        let mut logs = Replay::all(self.dir, records).ok()?;
+        let records = read_records(self.disk.as_ref(), LOG_DIR).await.ok()?;
+        let mut logs = Replay::all(LOG_DIR, records).ok()?;
         let (_, tail, restored) = logs.find(|(id, ..)| *id == shard)?;
         (tail.head() == store.shards.get(&shard)?.head()).then_some(restored)
     }
 
     async fn open(&self, store: &mut LogStore) -> Result<(), LogStoreError> {
         store.wal.close().await;
-        let (disk, dir) = (self.disk.clone(), self.dir);
+        let (disk, dir) = (self.disk.clone(), LOG_DIR);
         let (opened, _) =
             LogStore::open_for(Some(self.node), disk, dir, self.segment_bytes).await?;
         for (shard, tail) in &opened.shards {
@@ -93,7 +93,7 @@ impl LogReopener {
         let needed_bytes = batch_bytes + self.segment_bytes as u64 / SEGMENT_SHARE;
         loop {
             self.clock.sleep(POLL_INTERVAL).await;
-            let space = space_of(self.disk.as_ref(), self.dir).await;
+            let space = space_of(self.disk.as_ref(), LOG_DIR).await;
             if space.is_none_or(|space| space.free_bytes >= needed_bytes) {
                 return;
             }

@@ -134,7 +134,6 @@ impl Writer {
         reopener: LogReopener,
         jobs: Receiver<WriterJob>,
         limits: &Limits,
-
         failure: Failure,
     ) -> Self {
         Writer {
