@@ -225,7 +225,9 @@ impl Dispatcher {
             return own.for_each(|(_, group)| group.lock().change(before + 1, through));
         };
         for (_, event) in changes.iter().flat_map(|it| it.events.iter()) {
-            if let Some(group) = index.groups.get(&point(&event.key)) {
+            // After a split, a shard still has events of the keys that it has handed over.
+            let range = point(&event.key);
+            if let Some(group) = index.groups.get(&range).filter(|_| is_own(&range)) {
                 group.lock().change(event.revision, event.revision);
             }
         }
