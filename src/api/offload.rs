@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use crate::{
     env::{
-        run_blocking,
+        rare, run_blocking,
         task::{Semaphore, timeout},
     },
     gateway::{GatewayError, GatewayResult},
@@ -24,7 +24,7 @@ pub struct Offload {
 impl Offload {
     /// Creates the threads of a node whose requests have this timeout.
     pub fn new(wait: Duration) -> Offload {
-        let turns = Arc::new(Semaphore::new(WORKS_MAX));
+        let turns = Arc::new(Semaphore::new(rare::bound("long works", WORKS_MAX, 1)));
         Offload { turns, wait }
     }
 

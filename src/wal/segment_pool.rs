@@ -173,7 +173,7 @@ impl SegmentPool {
     pub(super) async fn retire(&self, segment: SegmentId) -> DiskResult<()> {
         self.unsynced.close_before(segment.next());
         let path = self.path(segment);
-        let has_room = self.spares.lock().len() < SPARES_MAX;
+        let has_room = self.spares.lock().len() < rare::bound("spare segments", SPARES_MAX, 1);
         let is_reusable = self.retired == RetiredFiles::Recycle && segment >= self.first_own;
         let is_kept = is_reusable && has_room && self.has_ample_space().await;
         match is_kept {

@@ -3,6 +3,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "the rules are about files")]
 
+mod bounds;
 mod errors;
 mod layers;
 mod links;

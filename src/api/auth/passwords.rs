@@ -38,7 +38,7 @@ impl Passwords {
                 CONCURRENT_MAX,
                 1,
             ))),
-            known: Arc::new(Cache::new(KNOWN_MAX)),
+            known: Arc::new(Cache::new(rare::bound("known passwords", KNOWN_MAX, 1))),
         }
     }
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::{ShardSet, SlotMap, slot_of};
-use crate::{KeyRange, Op, RangeEnd, Txn};
+use crate::{KeyRange, Op, RangeEnd, Txn, env::rare};
 
 /// The most ranges that a batch may write. Each later transaction is compared with all of them.
 const WRITTEN_MAX: usize = 128;
@@ -115,7 +115,8 @@ fn shards_of<'a>(ranges: impl Iterator<Item = &'a KeyRange>, map: &SlotMap) -> S
 impl TxnBatch {
     /// Returns true if no further transaction is to be tried.
     pub fn is_full(&self) -> bool {
-        self.written.len() >= WRITTEN_MAX || self.examined >= EXAMINED_MAX
+        self.written.len() >= rare::bound("ranges of a batch", WRITTEN_MAX, 1)
+            || self.examined >= EXAMINED_MAX
     }
 
     /// Adds a transaction at the end. False if it has to wait for a later batch.

@@ -191,12 +191,13 @@ impl Segments {
         if !self.outlines.iter().any(|it| it.bounds.has(from, shards)) {
             self.outlines.extend(segment.outline());
         }
-        if self.outlines.len() > OUTLINES_MAX {
+        if self.outlines.len() > rare::bound("outlines", OUTLINES_MAX, 1) {
             self.outlines.pop_front();
         }
         self.kept.push_back(segment.clone());
         let mut bytes: usize = self.kept.iter().map(|segment| segment.bytes).sum();
-        while (bytes > self.bytes_max || self.kept.len() > SEGMENTS_MAX)
+        while (bytes > self.bytes_max
+            || self.kept.len() > rare::bound("kept segments", SEGMENTS_MAX, 1))
             && self.kept.len() > 1
             && let Some(oldest) = self.kept.pop_front()
         {

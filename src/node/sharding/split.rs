@@ -35,7 +35,7 @@ use crate::{
 const ROUND_TIME_MAX: Duration = Duration::from_millis(200);
 
 /// The number of rounds after which it counts as prepared in any case, because the writes are as fast as the copy.
-const ROUNDS_MAX: u32 = 16;
+const ROUNDS_MAX: usize = 16;
 
 /// The time for which a prepared node waits for all other voters, before a majority suffices.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -67,7 +67,7 @@ struct SplitProgress {
     shards: u32,
     /// The copies, by the group whose keys they have.
     copies: BTreeMap<ShardId, ShardSeeds>,
-    rounds: u32,
+    rounds: usize,
     /// The time at which the copies first were current, in microseconds.
     prepared_us: Option<u64>,
     /// The time at which the node's report was committed, in microseconds, and true if it was an impatient one.
@@ -244,7 +244,8 @@ impl SplitProgress {
             false => rare::interval("the wait for all copies", PATIENCE, ROUND_TIME_MAX),
         };
         self.rounds += 1;
-        let is_slow = since(began_us) > ROUND_TIME_MAX && self.rounds < ROUNDS_MAX;
+        let is_slow = since(began_us) > ROUND_TIME_MAX
+            && self.rounds < rare::bound("rounds of a copy", ROUNDS_MAX, 1);
         if self.prepared_us.is_none() && is_slow {
             return;
         }

@@ -11,6 +11,7 @@ use super::{
 };
 use crate::{
     RespServer,
+    env::rare,
     gateway::{Consistency, GatewayError, GatewayResult, RequestContext},
     machine::{Compare, Refusal, Request, Txn, slot_of},
     memory::Reservation,
@@ -20,7 +21,7 @@ use crate::{
 };
 
 /// The number of failed conditions in a row after which the jobs without a busy key go first.
-const LOSSES_MAX: u64 = 3;
+const LOSSES_MAX: usize = 3;
 
 /// A task that commits batches.
 pub(super) struct BatchWorker<'a> {
@@ -194,7 +195,8 @@ impl<'a> BatchWorker<'a> {
         context: &RequestContext,
     ) -> Vec<UnitJob> {
         let slots = slots_of(conditions.iter().map(|it| &it.key));
-        if contender.lose(&slots) < LOSSES_MAX || jobs.len() == 1 {
+        let losses_max = rare::bound("lost conditions", LOSSES_MAX, 1) as u64;
+        if contender.lose(&slots) < losses_max || jobs.len() == 1 {
             return jobs;
         }
         let found = read_compared(self.server, conditions, Consistency::Stale(0), context).await;

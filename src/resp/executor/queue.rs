@@ -108,7 +108,7 @@ impl JobQueues {
         // The worker that has a key takes the job when it is done.
         let is_free = !job.keys().any(|key| queue.held.contains(key));
         queue.waiting.push_back(job);
-        let needs_worker = is_free && queue.workers < WORKERS_MAX;
+        let needs_worker = is_free && queue.workers < rare::bound("workers", WORKERS_MAX, 1);
         queue.workers += usize::from(needs_worker);
         needs_worker
     }
@@ -137,7 +137,7 @@ impl JobQueue {
         let mut awaited = BTreeSet::new();
         let mut examined_weight = 0;
         while units < rare::bound("units of a batch", UNITS_MAX, 1)
-            && passed.len() < EXAMINED_MAX
+            && passed.len() < rare::bound("examined units", EXAMINED_MAX, 1)
             && examined_weight < WEIGHT_MAX
             && let Some(job) = self.waiting.pop_front()
         {

@@ -16,7 +16,10 @@ use bytes::Bytes;
 use quick_cache::sync::Cache;
 use ring::hmac;
 
-use crate::{env::Clock, machine::AuthenticatedUser};
+use crate::{
+    env::{Clock, rare},
+    machine::AuthenticatedUser,
+};
 
 /// The number of tokens that are verified once. Further ones are verified with each request.
 const KNOWN_MAX: usize = 65_536;
@@ -45,7 +48,7 @@ impl SimpleTokens {
         SimpleTokens {
             ttl_ms,
             clock,
-            known: Cache::new(KNOWN_MAX),
+            known: Cache::new(rare::bound("known tokens", KNOWN_MAX, 1)),
         }
     }
 

@@ -168,7 +168,12 @@ impl RemoteShard {
         self.0.ranges.lock().ahead = ranges_ahead;
         self.ask_for_ranges();
         let parts = [ValuePart::Head, ValuePart::Whole];
-        let calls = parts.map(|part| (part, self.ask_for_keys(part, FIRST_LOOKUPS_MAX)));
+        let calls = parts.map(|part| {
+            (
+                part,
+                self.ask_for_keys(part, rare::bound("first lookups", FIRST_LOOKUPS_MAX, 1)),
+            )
+        });
         async move {
             for (part, call) in calls {
                 self.receive_keys(part, call).await;
@@ -191,7 +196,7 @@ impl RemoteShard {
             expected[0].version.is_none().then_some(expected[0].part)
         };
         if let Some(part) = missing {
-            let call = self.ask_for_keys(part, LOOKUPS_MAX);
+            let call = self.ask_for_keys(part, rare::bound("later lookups", LOOKUPS_MAX, 1));
             self.receive_keys(part, call).await;
         }
         let version = self.0.expected.lock().pop_front()?.version?;

@@ -69,7 +69,10 @@ impl Sharding {
     async fn answer_all(self: Arc<Self>, mut queries: Receiver<ReceivedQuery>) {
         let clock = &self.node.clock;
         let (resources, mut tasks) = (Arc::<QueryResources>::default(), Tasks::default());
-        let (all, mut of_shard) = (Arc::new(Semaphore::new(QUERIES_MAX)), BTreeMap::new());
+        let (all, mut of_shard) = (
+            Arc::new(Semaphore::new(rare::bound("queries", QUERIES_MAX, 8))),
+            BTreeMap::new(),
+        );
         let in_progress = Arc::<Mutex<BTreeSet<(NodeId, u64)>>>::default();
         let mut sweep = clock.timer(PIN_TIME);
         loop {
