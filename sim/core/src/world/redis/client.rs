@@ -95,13 +95,14 @@ impl StringClient {
     }
 
     async fn operate(&mut self) -> OracleResult {
-        match self.rng.below(22) {
+        match self.rng.below(24) {
             0..5 => self.pipeline().await,
             5 | 6 => self.increment_watching().await,
             7 => self.increment_as_etcd().await,
             8 | 9 => self.transfer().await,
             10 | 11 => self.set_expiring().await,
-            12..15 => self.run_errand().await,
+            12 => self.run_errand().await,
+            13 | 14 | 22 | 23 => self.run_drawn().await,
             15 => self.look_at_overdue().await,
             16 => self.kill_scripts().await,
             17 | 18 => self.use_shared_key().await,

@@ -1,4 +1,4 @@
-//! Short sequences of commands on keys that no other client uses, so that each reply is known.
+//! Fixed sequences for what the model of drawn commands lacks: scans, the state of a connection, and the limits of scripts.
 //!
 //! Each step goes to any node, and the keys are in different slots. A refused step is repeated, which shows that it had no effect.
 
@@ -27,46 +27,7 @@ const PAGES_MAX: usize = 20;
 pub(super) type RedisErrand = &'static [(&'static str, &'static str)];
 
 const ERRANDS: &[RedisErrand] = &[
-    &[
-        ("MSET|@a|1|@b|2", "OK"),
-        ("DEL|@a|@b|@c", "2"),
-        ("EXISTS|@a|@b", "0"),
-        ("TYPE|@a", "none"),
-    ],
-    &[
-        ("SET|@a|1|EX|9000", "OK"),
-        ("RENAME|@a|@b", "OK"),
-        ("MGET|@a|@b", "[nil 1]"),
-        ("PERSIST|@b", "1"),
-        ("TTL|@b", "-1"),
-    ],
-    &[
-        ("SET|@a|1", "OK"),
-        ("COPY|@a|@b", "1"),
-        ("MSETNX|@b|2|@c|3", "0"),
-        ("RENAMENX|@a|@b", "0"),
-        ("MGET|@a|@b|@c", "[1 1 nil]"),
-    ],
-    &[
-        ("APPEND|@a|ab", "2"),
-        ("SETRANGE|@a|1|cd", "3"),
-        ("GETRANGE|@a|0|1", "ac"),
-        ("GETSET|@a|z", "acd"),
-        ("GETDEL|@a", "z"),
-        ("STRLEN|@a", "0"),
-    ],
-    &[
-        ("INCRBYFLOAT|@a|1.5", "1.5"),
-        ("GETEX|@a|EX|9000", "1.5"),
-        ("DELIFEQ|@a|2", "0"),
-        ("DELIFEQ|@a|1.5", "1"),
-        ("TTL|@a", "-2"),
-    ],
-    &[
-        ("SETBIT|@a|1|1", "0"),
-        ("GETBIT|@a|1", "1"),
-        ("BITCOUNT|@a", "1"),
-    ],
+    &[("INCRBYFLOAT|@a|1.5", "1.5"), ("GETEX|@a|EX|9000", "1.5")],
     &[
         ("MSET|@a|1|@b|2|@c|3", "OK"),
         ("SCAN|@*", "[@a @b @c]"),
@@ -84,11 +45,6 @@ const ERRANDS: &[RedisErrand] = &[
         ("MULTI;INCR|@a;SET|@b|1;EXEC", "[ERR OK]"),
         ("FLUSHDB", "ERR"),
         ("WATCH|@a;UNWATCH;MGET|@a|@b", "[text 1]"),
-    ],
-    &[
-        ("SET|@a|1|EX|9000", "OK"),
-        ("SET|@a|2|XX|GET", "1"),
-        ("TTL|@a", "-1"),
     ],
     &[
         ("SET|@a|1;MULTI;INCR|@a;INCR|@a;EXEC", "[2 3]"),

@@ -3,7 +3,8 @@
 //! * [`session`]: a connection, whose bytes arrive in random pieces.
 //! * [`client`]: the choice of operations, and their way to a node. The reference store judges the values of counters and of
 //!   shared keys.
-//! * [`counters`], [`expiring`], [`overdue`], [`errands`]: the operations; [`ledger`]: what they have shown.
+//! * [`counters`], [`expiring`], [`overdue`], [`drawn`], [`errands`]: the operations; [`ledger`]: what they have shown;
+//!   [`model`]: the replies to drawn commands.
 //! * [`deadlines`], [`logins`]: the checks after the faults.
 //!
 //! | code | property |
@@ -14,16 +15,18 @@
 //!
 //! # Left out
 //!
-//! Flushes of database 0, INFO and the time that work takes, which have tests with real processes. The options of most commands,
-//! which are compared with a real Redis.
+//! Flushes of database 0, INFO and the time that work takes, which have tests with real processes. Rare options and invalid
+//! commands, which are compared with a real Redis.
 
 mod client;
 mod counters;
 mod deadlines;
+mod drawn;
 mod errands;
 mod expiring;
 mod ledger;
 mod logins;
+mod model;
 mod overdue;
 mod session;
 
