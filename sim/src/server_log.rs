@@ -19,6 +19,7 @@ use tracing::{
 };
 
 use crate::{
+    coverage::WRITES_LOST,
     oracle::Violation,
     output::outln,
     plan::{Fault, FaultKind, Finale, Plan},
@@ -84,7 +85,8 @@ impl ServerLog {
     pub fn check(&self, plan: &Plan, mut outcome: RunOutcome) -> RunOutcome {
         outcome.warnings = self.warnings.load(Ordering::Relaxed);
         let most = PROCESS_WARNINGS_MAX * outcome.process_starts;
-        if outcome.warnings > most && !plan.beyond {
+        let is_beyond = plan.beyond || outcome.coverage.runs(WRITES_LOST) > 0;
+        if outcome.warnings > most && !is_beyond {
             let what = format!(
                 "the servers logged {} warnings about strangers, but at most {most} are allowed for {} processes",
                 outcome.warnings, outcome.process_starts
@@ -97,7 +99,7 @@ impl ServerLog {
                 FaultKind::Diverge { .. } | FaultKind::WrongValue { .. }
             )
         };
-        let may_disagree = plan.beyond || plan.finale == Some(Finale::Disagreement);
+        let may_disagree = is_beyond || plan.finale == Some(Finale::Disagreement);
         if self.disagreements.load(Ordering::Relaxed) > 0 && !may_disagree {
             let what = "a server has logged that a shard disagrees with shard 0";
             outcome.violation.get_or_insert(Violation::new("SMS", what));

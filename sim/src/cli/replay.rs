@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use super::plan_choice::PlanChoice;
 use crate::{
+    coverage::WRITES_LOST,
     oracle::Violation,
     output::{out, outln},
     plan::Plan,
@@ -74,8 +75,12 @@ fn replay_cluster(plan: &Plan, trace: bool) -> Replayed {
             plan.faults.len()
         ),
     };
+    let loss = match outcome.coverage.runs(WRITES_LOST) {
+        0 => String::new(),
+        _ => format!("{WRITES_LOST}: from then on the run was beyond the fault budget\n"),
+    };
     let text = format!(
-        "{result}client operations: {done} done, {failed} not done, {unknown} unknown\n\
+        "{result}{loss}client operations: {done} done, {failed} not done, {unknown} unknown\n\
          events: {}, hash {:016x}\n",
         outcome.events, outcome.hash
     );

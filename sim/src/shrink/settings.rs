@@ -20,7 +20,7 @@ const DEFAULTS: [(&str, u64); 6] = [
 ];
 
 /// Features of a run that are off by default.
-const FLAGS: [&str; 10] = [
+const FLAGS: [&str; 11] = [
     "/api/jwt",
     "/buggify",
     "/edits_lists",
@@ -28,6 +28,7 @@ const FLAGS: [&str; 10] = [
     "/late_founder",
     "/small_engine",
     "/users",
+    "/previous_version",
     "/workload/omitted_starts",
     "/workload/short_sessions",
     "/workload/varied",

@@ -18,14 +18,9 @@ use super::{connection::ClientConnection, messages};
 use crate::{
     api::with_identity,
     oracle::exchange::{ClientReply, ClientRequest, Freshness, ReportedAge, key_value},
-    plan::Plan,
+    plan::{ClientRole, HEALTHY_TIMEOUT_MS, Plan},
     world::World,
 };
-
-/// The timeout for requests to a healthy cluster. A request through a follower takes six messages and two syncs
-/// in sequence: about 80 ms with the slowest links and drives that are drawn for a healthy cluster. This is
-/// several times that.
-const HEALTHY_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Sends requests and interprets the results.
 #[derive(Clone, Copy, Debug)]
@@ -52,15 +47,21 @@ impl RequestSender {
         RequestSender {
             timeout: Duration::from_millis(plan.workload.timeout_ms),
             is_direct: plan.workload.direct,
-            is_root: plan.users,
+            // A shrunk plan may keep its administrator without `users`.
+            is_root: plan.users || plan.api.roles.contains(&ClientRole::Administrator),
         }
     }
 
     /// A sender whose timeout is long enough for a cluster whose majority is healthy.
     pub fn patient(plan: &Plan) -> Self {
         let usual = RequestSender::new(plan);
-        let timeout = usual.timeout.max(HEALTHY_TIMEOUT) + Duration::from_millis(plan.delay_ms());
-        RequestSender { timeout, ..usual }
+        let ms = plan.workload.timeout_ms.max(HEALTHY_TIMEOUT_MS) + plan.delay_ms();
+        RequestSender {
+            timeout: Duration::from_millis(ms),
+            // The last checks of Redis clients require logins.
+            is_root: usual.is_root || plan.has_redis(),
+            ..usual
+        }
     }
 
     /// Sends a request to the server of `node`, with an identity if the caller has one. The travel times are
@@ -77,7 +78,8 @@ impl RequestSender {
             true => ClientConnection::direct(world, node, self.timeout, trip),
             false => ClientConnection::grpc(world.address(node)),
         };
-        match request {
+        let is_owed = world.owes_service(self.timeout.as_millis() as u64);
+        let result = match request {
             ClientRequest::Read {
                 query,
                 freshness,
@@ -88,9 +90,16 @@ impl RequestSender {
             }
             ClientRequest::Write(txn) => {
                 let reply = self.write(&mut connection, txn, identity).await;
-                reply.map(ClientReply::Write).map_err(classify)
+                reply.map(ClientReply::Write)
             }
-        }
+        };
+        result
+            .inspect_err(|status| {
+                if is_owed {
+                    world.service_failed(node, request, status);
+                }
+            })
+            .map_err(classify)
     }
 
     async fn read(
@@ -98,13 +107,13 @@ impl RequestSender {
         connection: &mut ClientConnection<'_>,
         mut message: RangeRequest,
         freshness: Freshness,
-    ) -> Result<ClientReply, CallError> {
+    ) -> Result<ClientReply, Status> {
         message.serializable = freshness == Freshness::Stale;
         let mut message = self.with_timeout(message);
         if let Freshness::AtLeast(revision) = freshness {
             message.metadata_mut().insert(MIN_REVISION, revision.into());
         }
-        let response = connection.range(message).await.map_err(classify)?;
+        let response = connection.range(message).await?;
         let age = reported_age(response.metadata());
         let response = response.into_inner();
         Ok(ClientReply::Read {

@@ -34,6 +34,9 @@ pub const PROBES: &[&str] = &[
     "shard 0 was repaired while the data shards ran",
     "a majority served beside a fault that never ended",
     "a node started again within its process",
+    "a node went back to the previous version",
+    "a majority served without a zone",
+    WRITES_LOST,
     "a foreign client was accepted as a peer",
     "a forwarded request was repeated",
     "a joint configuration was active",
@@ -162,6 +165,9 @@ pub const PROBES: &[&str] = &[
     "a watch waited for its client for lack of memory",
     "a connection was closed for its memory",
 ];
+
+/// The event after which a run is beyond the fault budget.
+pub const WRITES_LOST: &str = "writes were lost while their only copy was out of reach";
 
 /// Rare events that may need more than 2,000 runs.
 const SCARCE: [&str; 15] = [

@@ -31,7 +31,7 @@ const ATTEMPTS: usize = 8;
 const CRC_POLYNOMIAL: [u8; 5] = [0x41, 0x06, 0x71, 0xdb, 0x01];
 
 /// The number of no file.
-const NO_FILE: u64 = 0;
+pub(super) const NO_FILE: u64 = 0;
 
 /// A sector of a file: (path, number of the file, sector).
 type SectorPlace = (String, u64, usize);

@@ -7,6 +7,7 @@ use sisyphus::{env::Disk, rng::Rng, types::NodeId};
 use tokio::sync::Notify;
 
 use super::{
+    corruption::NO_FILE,
     handle::SimDisk,
     platter::{DiskFaults, Platter},
     tree::DirEntry,
@@ -164,6 +165,34 @@ impl Drive {
             (platter.faults, platter.stuck, platter.model);
         (loaded.generation, loaded.operations) = (platter.generation + 1, platter.operations);
         *platter = loaded;
+    }
+
+    /// Returns the paths of all files and directories that a process finds, in the order of their names.
+    pub fn paths(&self) -> Vec<String> {
+        self.inner.platter.lock().tree.paths()
+    }
+
+    /// Durably copies what a process finds at a path of another drive. False if nothing is there.
+    pub fn copy_from(&self, other: &Drive, path: &str) -> bool {
+        let mut source = other.inner.platter.lock();
+        let mut platter = self.inner.platter.lock();
+        let entry = match source.tree.get(path) {
+            Ok(DirEntry::File(number)) => {
+                let copy = platter.new_inode();
+                *platter.inode(copy) = source.inode(number).copied();
+                DirEntry::File(copy)
+            }
+            Ok(DirEntry::Dir) => DirEntry::Dir,
+            Err(_) => return false,
+        };
+        platter.tree.insert(path, entry);
+        true
+    }
+
+    /// Records all files and directories as damaged.
+    pub fn count_as_damaged(&self) {
+        let paths = self.paths().into_iter().map(|path| (path, NO_FILE));
+        self.inner.platter.lock().damaged.extend(paths);
     }
 
     /// Changes the speed of the drive.

@@ -54,6 +54,15 @@ impl Inode {
         self.live.len()
     }
 
+    /// Returns a synced file with the contents that processes see.
+    pub fn copied(&self) -> Inode {
+        Inode {
+            live: self.live.clone(),
+            durable: self.live.clone(),
+            ..Inode::default()
+        }
+    }
+
     /// Returns up to `length` bytes from `offset`.
     pub fn read(&self, offset: u64, length: usize) -> &[u8] {
         let start = self.live.len().min(offset as usize);

@@ -257,6 +257,17 @@ impl Tree {
         self.durable = reachable;
     }
 
+    /// Returns all paths that processes see.
+    pub fn paths(&self) -> Vec<String> {
+        self.live.keys().cloned().collect()
+    }
+
+    /// Adds a name that is durable at once.
+    pub fn insert(&mut self, path: &str, entry: DirEntry) {
+        self.live.insert(path.to_owned(), entry);
+        self.durable.insert(path.to_owned(), entry);
+    }
+
     /// Returns the paths in `dir` that processes see.
     pub fn live_in(&self, dir: &str) -> impl Iterator<Item = (&String, &DirEntry)> {
         self.live

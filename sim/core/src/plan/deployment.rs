@@ -137,10 +137,12 @@ impl Deployment {
             | Disaster { .. }
             | Clone { .. }
             | ForeignCluster { .. }
+            | Learner
             | RivalCluster => *self == Deployment::Listed,
             Wipe { directory, .. } if directory.is_empty() => *self == Deployment::Listed,
             // In Kubernetes the members follow the pods, which only a kubelet stops.
             Grow
+            | Upgrade { .. }
             | Shrink { .. }
             | Replace { .. }
             | Stop { .. }

@@ -81,6 +81,9 @@ pub fn show(plan: &Plan) -> String {
     if let Some(ms) = plan.upgrade_ms {
         line("upgrade", format!("at {ms} ms"));
     }
+    if plan.previous_version {
+        line("version", "the previous one at first".to_owned());
+    }
     if let Some(backups) = plan.backups {
         line("backups", fields(&value(&backups)));
     }

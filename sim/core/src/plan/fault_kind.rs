@@ -124,14 +124,15 @@ pub enum FaultKind {
         prefix: String,
     },
     /// A directory is copied. At the end of the fault its node restarts on that copy, as on a restored volume. No protocol keeps
-    /// writes whose holders are unreachable then, so all other faults end for a while, unless the plan
-    /// [exceeds the budget](super::Plan::beyond).
+    /// writes whose holders are unreachable then, so they may be lost if another fault acts.
     Rollback {
         /// The node; the first one if there are several.
         who: FaultTarget,
+        /// The time for each file in milliseconds, if they are copied in the order of their names; `None` for an atomic copy.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        file_ms: Option<u64>,
     },
-    /// A directory is copied. At the end of the fault all others end for a while, and a second process starts on the copy at
-    /// another address.
+    /// A directory is copied. A second after the end of the fault, a second process starts on the copy at another address.
     Clone {
         /// The node; the first one if there are several.
         who: FaultTarget,
@@ -173,6 +174,13 @@ pub enum FaultKind {
     /// An operator adds a node, first as a learner, then as a voter. The fault has no effect during another
     /// membership change.
     Grow,
+    /// An operator adds a learner that is never promoted. The fault has no effect during another membership change.
+    Learner,
+    /// An operator upgrades the nodes from the [previous version](super::Plan::previous_version), one after the other.
+    Upgrade {
+        /// The number of nodes that are upgraded and go back before that; at most all but one.
+        returns: u64,
+    },
     /// An operator removes a node. The fault has no effect during another membership change, or if the cluster
     /// is too small.
     Shrink {
@@ -325,7 +333,7 @@ impl FaultKind {
             | FaultKind::Stop { who }
             | FaultKind::Diverge { who }
             | FaultKind::NeededDamage { who, .. }
-            | FaultKind::Rollback { who }
+            | FaultKind::Rollback { who, .. }
             | FaultKind::Clone { who }
             | FaultKind::ForeignCluster { who }
             | FaultKind::WrongValue { who }
@@ -335,6 +343,8 @@ impl FaultKind {
             | FaultKind::Clock { who, .. } => Some(who),
             FaultKind::Partition { cut } => cut.side(),
             FaultKind::Grow
+            | FaultKind::Learner
+            | FaultKind::Upgrade { .. }
             | FaultKind::Burst { .. }
             | FaultKind::Split { .. }
             | FaultKind::FirstSplit { .. }

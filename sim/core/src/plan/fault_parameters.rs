@@ -17,6 +17,8 @@ pub enum FaultTarget {
     FormerLeader,
     /// The node whose event or condition triggered the fault. No node if the trigger is a time.
     Struck,
+    /// The nodes of the zone that has the machine with this number. No node if there are no zones.
+    Zone(u64),
     /// Every node.
     All,
 }

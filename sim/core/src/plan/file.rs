@@ -161,7 +161,9 @@ impl Plan {
                 "no release restores the version of `upgrade_ms`: remove it, or `backups`"
                     .to_owned()
             }
-            _ if has_pods && self.nodes > PODS_MAX as u64 => {
+            _ if self.backups.is_some() && self.previous_version => {
+ "the previous version may be unable to restore a backup: set `previous_version` to false, or remove `backups`".to_owned() }
+ _ if has_pods && self.nodes > PODS_MAX as u64 => {
                 format!(
                     "`nodes` is {}: a StatefulSet has at most {PODS_MAX} pods",
                     self.nodes

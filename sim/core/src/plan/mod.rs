@@ -23,10 +23,10 @@
 //! exactly.
 //!
 //! # The fault budget
-//! `damage` and `wipe` leave a quorum of intact copies of every acknowledged write. `needed-damage` and `rollback`
-//! may leave a single one, so all other faults pause for two seconds when they strike, and that copy is reachable.
-//! They also pause after the `wipe` of a sole founder. A plan with `beyond` exceeds the budget, but empties no
-//! whole disk: that loss is a disaster (`backups`).
+//! `damage` and `wipe` leave a quorum of intact copies of every acknowledged write. `needed-damage`, `rollback` and the `wipe` of a
+//! sole founder may leave a single one. If another fault acts while that copy is needed, the cluster may lose writes, and the run
+//! continues beyond the budget. A plan with `beyond` exceeds it from the start, but empties no whole disk: that loss is a
+//! disaster (`backups`).
 
 mod api;
 mod backups;
@@ -77,6 +77,11 @@ pub use script::{ScheduledOp, Script};
 /// The most messages and syncs in a row that a request needs: a transaction over shards takes four rounds through leaders.
 const STEPS_PER_REQUEST: u64 = 16;
 
+/// The timeout for requests to a healthy cluster, in milliseconds. A request through a follower takes six messages and two syncs
+/// in sequence: about 80 ms with the slowest links and drives that are drawn for a healthy cluster. This is
+/// several times that.
+pub(crate) const HEALTHY_TIMEOUT_MS: u64 = 400;
+
 /// The version of the format. Other versions are rejected.
 pub const VERSION: u32 = 1;
 
@@ -126,6 +131,9 @@ pub struct Plan {
     /// later support a newer cluster version, with another kind of command and another rule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgrade_ms: Option<u64>,
+    /// Starts the servers with the previous cluster version, until a fault of the kind `upgrade`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub previous_version: bool,
     /// Makes clients present certificates and tokens, because an administrator may require them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub users: bool,

@@ -58,6 +58,10 @@ pub enum NodeEvent {
     ManifestRenamed,
     /// An obsolete table was removed.
     TableRemoved,
+    /// A step on the file that marks a replica as absent: a split or a move creates or removes one.
+    ReplicaMarked,
+    /// A step on another mark of a repair, or on the files that it sets aside.
+    RepairMarked,
     /// A step on the file that marks a replica as outvoted, or on its copy in the evidence.
     QuarantineMarked,
     /// Another step in the directory of the evidence.

@@ -34,7 +34,13 @@ impl World {
     /// Runs the final checks on a client's machine. A wait that lacks a deadline ends here, so that its plan can be shrunk.
     pub(super) async fn judge(self: Arc<Self>) -> OracleResult {
         let limit_ms = DEADLINES_MAX * self.plan.liveness_ms + self.plan.safety_ms;
-        let checks = Box::pin(self.clone().heal_and_check());
+        let checks = async {
+            let verdict = Box::pin(self.clone().heal_and_check()).await;
+            match self.plan.beyond || self.has_lost_writes() {
+                true => Box::pin(self.check_beyond()).await,
+                false => verdict,
+            }
+        };
         let limit = Duration::from_millis(limit_ms) + self.idle_time();
         let verdict = tokio::time::timeout(limit, checks).await;
         verdict.unwrap_or_else(|_| Err(self.stuck("the final checks do not end")))
@@ -46,20 +52,27 @@ impl World {
         self.end_buggify();
         self.heal(left_out.as_ref().map_or(&[], LeftOut::faults));
         let healed_us = self.now_us();
-        if self.plan.beyond {
-            return self.check_read_values().await;
+        if self.is_beyond() {
+            return Ok(());
         }
         self.restart_removed();
-        self.check_service(left_out.as_ref()).await?;
         if let Some(left_out) = left_out {
-            Box::pin(self.check_core(&left_out)).await?;
+            let served = async {
+                self.check_service(Some(&left_out)).await?;
+                Box::pin(self.check_core(&left_out)).await
+            };
+            let verdict = served.await;
+            // A change of members that was on its way may have given a group's majority to those nodes.
+            let is_owed = self.has_failed() || self.has_core_beside(&left_out.nodes);
             self.let_in(&left_out);
-            self.check_service(None).await?;
+            verdict.or_else(|violation| if is_owed { Err(violation) } else { Ok(()) })?;
         }
+        self.check_service(None).await?;
         let deadline = self.deadline();
         // A server may have found its drive damaged only when it was asked.
         self.await_settled_members(deadline).await?;
         counted(self.await_removed(deadline).await)?;
+        self.await_version().await?;
         self.await_placement().await?;
         self.await_convergence().await?;
         if !self.await_right_value().await? {
@@ -93,12 +106,19 @@ impl World {
         // Meanwhile a node may have proposed an entry of its own.
         self.await_agreement(self.deadline()).await?;
         self.check_history(&last)?;
+        let alarms = self.corruption_alarms();
         counted(self.audit().await)?;
-        Box::pin(self.run_finale()).await
+        match self.plan.finale {
+            Some(finale) => Box::pin(self.run_finale(finale)).await,
+            None => Box::pin(self.check_restart(alarms)).await,
+        }
     }
 
     /// Checks that every node that was not left out takes a write before the deadline.
-    async fn check_service(self: &Arc<Self>, left_out: Option<&LeftOut>) -> OracleResult {
+    pub(super) async fn check_service(
+        self: &Arc<Self>,
+        left_out: Option<&LeftOut>,
+    ) -> OracleResult {
         let deadline = self.deadline();
         self.await_settled_members(deadline).await?;
         for slot in self.slots_without(left_out) {
@@ -108,8 +128,23 @@ impl World {
         Ok(())
     }
 
-    /// Reads every key from every node, and checks only that the values were written at some time.
-    async fn check_read_values(&self) -> OracleResult {
+    /// Checks a cluster that may have lost writes. Every value must have been written at some time. If its disks work, each voter must
+    /// take a write.
+    async fn check_beyond(self: &Arc<Self>) -> OracleResult {
+        let is_whole = |node: &NodeId| self.drive(*node).damaged().is_empty();
+        let is_owed = || {
+            self.node_ids().iter().all(is_whole)
+                && self.plan.backups.is_none()
+                && !self.is_changing_members()
+        };
+        let (deadline, voters) = (self.deadline(), self.agreed_roster().membership.voters);
+        for slot in self.slots() {
+            // The history that survives may lack a learner.
+            if is_owed() && voters.contains(&self.node_in_slot(slot)) {
+                let verdict = self.write_on(slot, deadline).await;
+                verdict.or_else(|violation| if is_owed() { Err(violation) } else { Ok(()) })?;
+            }
+        }
         for number in 0..self.plan.workload.keys {
             for slot in self.slots() {
                 let call = Call::Get { key: key(number) };

@@ -3,13 +3,14 @@
 //! 1. **Safety**: clients work while faults strike. The oracles check every event and every reply. After a disaster
 //!    the phase continues with another cluster.
 //! 2. **Healing**: all faults end, or those of a quorum alone ([`partial_heal`]).
-//!    That quorum must then serve every kind of request.
+//!    That quorum must then write to every shard, execute a transaction, list and watch.
 //! 3. **Liveness** ([`liveness`]): within a bound the cluster takes a write on every node and all replicas agree.
 //!    Every stream and every blocking call makes progress ([`calls`]), and the shards get their replicas ([`placement`]).
 //!    In some runs it then has an [outage](outages) or a [skewed load](skew), or is [idle](idle_hours).
 //!    The [health] reports show each outage, and nothing after it. The [archive of shards](shard_archive) is restored.
 //! 4. **Audit** ([`audit`]): final reads, the history of all clients, and the contents and files of every store.
-//! 5. **Finale** ([`finale`]), in some runs: a fault beyond the budget, with a demand of its own.
+//! 5. **Restart** of all nodes, which must change nothing ([`restart`]). In some runs a **finale** ([`finale`]) takes its place: a
+//!    fault beyond the budget, with a demand of its own.
 //!
 //! [`waiting`] bounds the waits after the faults.
 
@@ -23,6 +24,7 @@ mod outages;
 mod partial_heal;
 mod placement;
 mod quorum_outages;
+mod restart;
 mod scarce_space;
 mod shard_archive;
 mod skew;
@@ -63,7 +65,7 @@ pub async fn run(plan: &Plan, notes: Notes, oracles: Box<dyn Oracles>) -> RunOut
             disaster = world.await_disaster() => Some(disaster),
             () = world.run_clients() => None,
         };
-        let Some(disaster) = disaster else {
+        let Some(disaster) = disaster.filter(|_| !world.has_lost_writes()) else {
             world.note_phase("liveness");
             let judge = world.client_machine(liveness::LAST_CLIENT);
             let verdict = judge.spawn(world.clone().judge()).await;
@@ -77,7 +79,7 @@ pub async fn run(plan: &Plan, notes: Notes, oracles: Box<dyn Oracles>) -> RunOut
     if let Err(violation) = verdict
         && !world.has_failed()
     {
-        world.report(violation);
+        world.condemn(violation);
     }
     let outcome = world.outcome();
     world.shut_down().await;

@@ -17,7 +17,7 @@ use sisyphus::{
     gateway::{Consistency, Gateway, GatewayError, PlacementCommand, RequestContext, SHARD},
     machine::{
         Caller, Compare, KeyRange, KeyValue, Op, OpResult, Query, Refusal, Relation,
-        ShardPlacement, SlotMap, Target, Txn, VERSION, WatchSet,
+        ShardPlacement, SlotMap, Target, Txn, WatchSet,
     },
     rng::Rng,
     rpc::proto::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest},
@@ -57,11 +57,12 @@ impl World {
         let Some(outage) = self.plan.outage else {
             return Ok(());
         };
-        let nodes = self.node_ids();
+        let (all, voters) = (self.node_ids(), self.agreed_roster().membership.voters);
+        let nodes = Vec::from_iter(all.iter().copied().filter(|it| voters.contains(it)));
         let rng = &mut draw(self.plan.seed, OUTAGE, 0);
         match outage {
-            _ if !self.may_leave_out_minority(&BTreeSet::from_iter(nodes.clone())) => Ok(()),
-            PartialOutage::Link if nodes.len() >= 3 => self.check_cut_link(nodes, rng).await,
+            _ if !self.may_leave_out_minority(&BTreeSet::from_iter(all.clone())) => Ok(()),
+            PartialOutage::Link if nodes.len() >= 3 => self.check_cut_link(all, rng).await,
             PartialOutage::Shard if nodes.len() >= 2 && self.data_shards().len() >= 3 => {
                 self.check_lost_shard(&nodes, rng).await
             }
@@ -98,11 +99,7 @@ impl World {
         let ends = [(); 2].map(|()| nodes.swap_remove(rng.below(nodes.len() as u64) as usize));
         let links = [(ends[0], ends[1]), (ends[1], ends[0])];
         // Earlier versions relay nothing, and the version rises only once all members have heard each other.
-        let deadline = self.deadline();
-        while self.servers().any(|it| it.cluster_version(SHARD) < VERSION) {
-            let what = "the cluster version does not rise".to_owned();
-            self.pause_owed(deadline, what).await?;
-        }
+        self.await_version().await?;
         let (cut, outage) = match rng.chance(0.5) {
             true => (
                 &links[..],

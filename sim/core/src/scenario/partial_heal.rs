@@ -11,7 +11,7 @@ use sisyphus::types::NodeId;
 use crate::{
     draw::{Stream, draw},
     oracle::OracleResult,
-    plan::FaultKind,
+    plan::{FaultKind, FaultTarget},
     world::World,
 };
 
@@ -36,7 +36,7 @@ enum Absence {
 /// A minority that is left out while the quorum is judged.
 pub(super) struct LeftOut {
     absence: Absence,
-    nodes: BTreeSet<NodeId>,
+    pub nodes: BTreeSet<NodeId>,
 }
 
 impl LeftOut {
@@ -62,15 +62,12 @@ impl World {
         let mut faults = Vec::new();
         for (fault, struck) in self.lasting_faults() {
             let with_these = &nodes | &BTreeSet::from_iter(struck);
-            if with_these.is_subset(&all)
-                && 2 * with_these.len() < all.len()
-                && self.shards_can_do_without(&with_these)
-            {
+            if with_these.is_subset(&all) && self.has_core_beside(&with_these) {
                 nodes = with_these;
                 faults.push(fault);
             }
         }
-        let is_tolerated = !self.plan.beyond && self.may_leave_out_minority(&all);
+        let is_tolerated = !self.is_beyond() && self.may_leave_out_minority(&all);
         let is_left_out = is_tolerated && !faults.is_empty();
         let absence = Absence::Lasting(faults);
         is_left_out.then_some(LeftOut { absence, nodes })
@@ -81,7 +78,7 @@ impl World {
         let mut rng = draw(self.plan.seed, LEFT_OUT, 0);
         let nodes: BTreeSet<NodeId> = self.node_ids().into_iter().collect();
         let most = (nodes.len() as u64).saturating_sub(1) / 2;
-        let is_drawn = rng.chance(0.5) && !self.plan.beyond && most > 0;
+        let is_drawn = rng.chance(0.5) && !self.is_beyond() && most > 0;
         if !is_drawn || !self.may_leave_out_minority(&nodes) {
             return None;
         }
@@ -90,7 +87,7 @@ impl World {
         for _ in 0..rng.between(1, most) {
             left_out.insert(others.swap_remove(rng.below(others.len() as u64) as usize));
         }
-        if !self.shards_can_do_without(&left_out) {
+        if !self.has_core_beside(&left_out) {
             return None;
         }
         // A founder that has never started stays away.
@@ -125,13 +122,28 @@ impl World {
             self.check_all_keys(self.node_in_slot(*slot), &outage)
                 .await?;
         }
-        let hangs =
-            |index: &usize| matches!(self.plan.faults[*index].what, FaultKind::Stuck { .. });
-        let stores_nothing = left_out.faults().iter().all(hangs);
-        if stores_nothing && slots.len() == left_out.nodes.len() + 1 {
+        let faults = Vec::from_iter(
+            left_out
+                .faults()
+                .iter()
+                .map(|it| &self.plan.faults[*it].what),
+        );
+        let may_store = |what: &&FaultKind| {
+            use FaultKind::{Partition, PowerLoss, Stuck};
+            !matches!(what, Stuck { .. } | PowerLoss { .. } | Partition { .. })
+        };
+        let voters = self.agreed_roster().membership.voters;
+        let is_last = voters.len() == 2 * voters.intersection(&left_out.nodes).count() + 1;
+        if is_last && voters.len() > 1 && !faults.iter().any(may_store) {
             self.await_warning(&slots, &outage).await?;
         }
-        if !left_out.faults().is_empty() {
+        if faults
+            .iter()
+            .any(|it| matches!(it.who(), Some(FaultTarget::Zone(_))))
+        {
+            self.saw("a majority served without a zone");
+        }
+        if !faults.is_empty() {
             self.saw("a majority served beside a fault that never ended");
         }
         Ok(())

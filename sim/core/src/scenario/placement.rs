@@ -62,7 +62,7 @@ impl World {
             let wanted = self.placement().and_then(|it| it.system_voters());
             let wanted = wanted
                 .map_or(usize::MAX, usize::from)
-                .min(self.node_ids().len());
+                .min(self.agreed_roster().membership.voters.len());
             self.group(SHARD, |group| group.membership.voters.len()) == wanted
         };
         self.await_shards("shard 0 does not get its number of voters", has_voters)
@@ -143,10 +143,13 @@ impl World {
     /// Looks at all members. `None` unless each replica has a leader, and the nodes with replicas of its shard as voters.
     fn distribution(&self) -> Option<Distribution> {
         let placement = self.placement().filter(ShardPlacement::is_settled)?;
-        let statuses = self.statuses();
+        let mut statuses = self.statuses();
         if statuses.len() < self.node_ids().len() {
             return None;
         }
+        // A learner is to store no shard.
+        let learners = self.agreed_roster().membership.learners;
+        statuses.retain(|it| !learners.contains_key(&it.node) || it.shards.len() > 1);
         let is_drained = |status: &Status| placement.drained().contains(&status.node);
         let undrained = statuses.iter().filter(|it| !is_drained(it)).count();
         let can_drain = undrained >= placement.replicas().into();

@@ -14,7 +14,7 @@ use serde_json::json;
 use sisyphus::{
     env::task::watch,
     rng::Rng,
-    rpc::etcd::is_not_done,
+    rpc::{etcd::is_not_done, proto::etcdserverpb::CompactionRequest},
     types::{Certainty, NodeId, RequestId, WriteIdentity},
 };
 use tokio::{
@@ -147,7 +147,23 @@ impl ApiClient {
             let text = format!("{operation} at {node}");
             json!({ "op": null, "operation": number, "writes": false, "may_be_old": false, "text": text })
         });
+        // These wait for other clients, or for the storage engine.
+        let may_wait = operation.request.is_blocking()
+            || matches!(
+                &operation.request,
+                ApiRequest::Defragment(_)
+                    | ApiRequest::Compact(CompactionRequest { physical: true, .. })
+            );
+        let is_owed = !may_wait
+            && operation
+                .timeout_ms
+                .is_some_and(|ms| world.owes_service(ms));
         let result = self.call(node, &operation, way).await;
+        if let Err(status) = &result
+            && is_owed
+        {
+            world.service_failed(node, &operation, status);
+        }
         world.api.memory.lock().learn(&operation, &result);
         let (kind, end) = match &result {
             Ok(_) => ("done", Certainty::Done),

@@ -10,7 +10,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use serde_json::json;
 use sisyphus::types::NodeId;
 
-use super::{World, fleet::votes, nemesis::CALM};
+use super::{World, fleet::votes};
 use crate::{plan::Deployment, trace::EventSource};
 
 /// The pause before the process of a node is started again, in microseconds.
@@ -68,7 +68,7 @@ impl World {
     pub(super) fn release_emptied(&self, node: NodeId) {
         self.release(node);
         if self.is_returning(node) && self.is_sole_founder(node) {
-            self.begin_calm(Some(CALM));
+            self.need_copy();
         }
     }
 

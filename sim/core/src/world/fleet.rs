@@ -17,6 +17,7 @@ use sisyphus::{
     config::{InitialMember, Limits},
     gateway::SHARD,
     machine::ROOT,
+    raft::Aim,
     types::NodeId,
 };
 
@@ -72,6 +73,8 @@ pub(super) struct Fleet {
     pub impersonated: Option<(NodeId, bool)>,
     /// The nodes of a rival cluster, which the configurations of the founders list.
     pub rivals: Vec<InitialMember>,
+    /// The machines that an operator has upgraded; `None` once every new process gets the present version.
+    pub upgraded: Option<BTreeSet<NodeId>>,
     /// Spare machines in use.
     pub spares_taken: u64,
     /// Set while a membership change is in progress.
@@ -83,6 +86,7 @@ impl Fleet {
     pub fn founders(nodes: impl Iterator<Item = NodeId>) -> Self {
         Fleet {
             slots: nodes.map(|node| (node.0, node)).collect(),
+            upgraded: Some(BTreeSet::new()),
             ..Fleet::default()
         }
     }
@@ -156,9 +160,11 @@ impl World {
 
     /// Returns the zone of the machine of `node`; empty if there are none.
     pub(crate) fn zone(&self, node: NodeId) -> String {
-        let machine = self.with_node(node, |state| state.machine);
-        let zone = machine.0.checked_rem(self.plan.zones);
-        zone.map_or_else(String::new, |zone| format!("zone-{zone}"))
+        (self.zone_number(node)).map_or_else(String::new, |zone| format!("zone-{zone}"))
+    }
+
+    pub(super) fn zone_number(&self, node: NodeId) -> Option<u64> {
+        self.with_node(node, |state| state.machine.0.checked_rem(self.plan.zones))
     }
 
     /// Gives another address for peers to the machine of `node`, from its next start on.
@@ -203,7 +209,7 @@ impl World {
     }
 
     /// Returns the membership after the last entry that any node has executed; an empty one before the first.
-    pub(super) fn agreed_roster(&self) -> Roster {
+    pub(crate) fn agreed_roster(&self) -> Roster {
         self.group(SHARD, |group| Roster {
             membership: group.membership.of_full_members(),
             members: group.members.clone(),
@@ -219,7 +225,8 @@ impl World {
         let rosters = self.rosters().into_iter();
         let newest = rosters.max_by_key(|roster| roster.since)?;
         let membership = newest.membership;
-        let is_settled = !membership.is_joint() && membership.learners.is_empty();
+        let is_settled =
+            !membership.is_joint() && membership.learners.values().all(|aim| *aim == Aim::Stay);
         is_settled.then(|| membership.voters.iter().copied().collect())
     }
 

@@ -1,6 +1,9 @@
 //! What the events of its replicas have shown of a Raft group. Faults find their targets and their budget by it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    iter::once,
+};
 
 use sisyphus::{
     cluster::Members,
@@ -23,7 +26,9 @@ pub(crate) struct GroupRecord {
     pub executed: Index,
     pub membership: Membership,
     pub members: Members,
-    /// The last entry that has changed them.
+    /// The memberships that some replica has logged, and none has executed, with their indices.
+    logged: Vec<(Index, Membership)>,
+    /// The last entry that has changed the members.
     pub members_since: Index,
     /// The last entry that each replica has applied, and the hash of its state then.
     pub states: BTreeMap<NodeId, (Index, u64)>,
@@ -54,6 +59,14 @@ impl GroupRecord {
                 self.states.insert(node, (at.index, hash));
                 self.present.insert(node, at.index);
             }
+            Event::Persisted { entries, .. } => {
+                let new = entries
+                    .iter()
+                    .filter(|entry| entry.at.index > self.executed);
+                (self.logged).extend(
+                    new.filter_map(|it| Some((it.at.index, it.payload.membership()?.clone()))),
+                );
+            }
             Event::Committed { index } => self.committed = self.committed.max(index),
             Event::Leader { term } if Some((term, node)) > self.leader => {
                 let before = self.leader.replace((term, node)).map(|(_, before)| before);
@@ -66,6 +79,7 @@ impl GroupRecord {
     /// Records the state after an entry that no other replica has executed yet.
     pub fn record_execution(&mut self, after: &Machine) {
         self.executed = after.applied().index;
+        self.logged.retain(|(index, _)| *index > self.executed);
         if self.membership != *after.membership() || self.members != *after.members() {
             self.membership = after.membership().clone();
             self.members = after.members().clone();
@@ -78,12 +92,10 @@ impl GroupRecord {
         self.leader.map(|(_, node)| node)
     }
 
-    /// Returns the sets of which the group needs a majority each.
+    /// Returns the sets of which the group needs a majority each, now or once the changes in its logs are committed.
     pub fn voter_sets(&self) -> Vec<BTreeSet<NodeId>> {
-        let mut sets = vec![self.membership.voters.clone()];
-        if self.membership.is_joint() {
-            sets.push(self.membership.outgoing.clone());
-        }
-        sets
+        let all = once(&self.membership).chain(self.logged.iter().map(|(_, it)| it));
+        let sets = all.flat_map(|it| once(&it.voters).chain(it.is_joint().then_some(&it.outgoing)));
+        sets.cloned().collect()
     }
 }

@@ -78,23 +78,23 @@ impl World {
             &[old.0, new.0],
             || json!({ "text": format!("{new} replaces {old}") }),
         );
-        self.start_member(new, launch).await;
+        self.start_member(new, launch, false).await;
         self.fleet.lock().leaving.remove(&old);
     }
 
-    /// Adds a node, if a spare machine is left.
-    pub(super) async fn grow(self: Arc<Self>) {
+    /// Adds a node, if a spare machine is left. It becomes a voter, unless it is to stay a `learner`.
+    pub(super) async fn grow(self: Arc<Self>, learner: bool) {
         if !self.begin_change(MemberChange::Add) {
             return;
         }
         let name = format!("new-at-{}", self.now_us());
-        let Some((new, launch)) = Box::pin(self.request_addition(name)).await else {
+        let Some((new, launch)) = Box::pin(self.request_addition(name, learner)).await else {
             return;
         };
         self.fleet.lock().slots.insert(new.0, new);
         let detail = || json!({ "text": format!("{new} is added") });
         self.note(EventSource::World, "member-added", &[new.0], detail);
-        self.start_member(new, launch).await;
+        self.start_member(new, launch, learner).await;
     }
 
     /// Requests a member in the place of `old`. Returns its id and its launch, or `None` if the run has no machine for it.
@@ -115,14 +115,18 @@ impl World {
     }
 
     /// Does the same for a further member.
-    async fn request_addition(self: &Arc<Self>, name: String) -> Option<(NodeId, LaunchSpec)> {
+    async fn request_addition(
+        self: &Arc<Self>,
+        name: String,
+        learner: bool,
+    ) -> Option<(NodeId, LaunchSpec)> {
         if self.has_etcd_flags() {
             return self.add_by_url(name).await;
         }
         let order = AdminCommand::Add {
             name: name.clone(),
             peer: peer_url(&name),
-            learner: false,
+            learner,
         };
         Some((
             self.create_member(&order, &name).await?,
@@ -130,17 +134,31 @@ impl World {
         ))
     }
 
-    /// Starts a new member, and waits until it votes.
-    async fn start_member(self: &Arc<Self>, new: NodeId, launch: LaunchSpec) {
+    /// Starts a new member, and waits until it votes, or has started as a `learner`.
+    async fn start_member(self: &Arc<Self>, new: NodeId, launch: LaunchSpec, learner: bool) {
         let join = self.addresses_for(new);
         server::start(self, new, LaunchSpec { join, ..launch });
         // The leader promotes every other learner by itself.
-        if self.agreed_roster().membership.learners.get(&new) == Some(&Aim::Stay) {
+        if !learner && self.agreed_roster().membership.learners.get(&new) == Some(&Aim::Stay) {
             self.insist_on(&AdminCommand::Promote(new)).await;
         }
         // If a reply was lost, the node has joined a second time, in its own place.
-        self.wait_for(|roster| votes(roster, self.occupant(new)))
-            .await;
+        let is_done = |roster: &Roster| {
+            let node = self.occupant(new);
+            match learner {
+                true => roster
+                    .members
+                    .get(node)
+                    .is_some_and(|it| it.data_dir_id != 0),
+                false => votes(roster, node),
+            }
+        };
+        // One whose disk is damaged meanwhile is replaced by the next change.
+        while !self.rosters().iter().any(is_done)
+            && !self.with_node(self.occupant(new), |it| it.unusable)
+        {
+            tokio::time::sleep(Duration::from_millis(PAUSE_MS)).await;
+        }
         self.fleet.lock().is_changing = false;
     }
 
@@ -232,6 +250,10 @@ impl World {
         let url = peer_url(name);
         let members = self.agreed_roster().members;
         let new = members.iter().find(|it| it.peer.as_ref() == Some(&url))?.id;
+        // A cluster that has lost writes may assign an id again.
+        if self.is_beyond() && self.nodes.lock().contains_key(&new) {
+            return None;
+        }
         if !self.drives.contains_key(&new) {
             let what =
                 format!("the member {name:?} got the id {new}, for which there is no machine");
@@ -276,12 +298,6 @@ impl World {
             gateway.admin(&order, &context).await
         })
         .await
-    }
-
-    async fn wait_for(&self, is_done: impl Fn(&Roster) -> bool) {
-        while !self.rosters().iter().any(&is_done) {
-            tokio::time::sleep(Duration::from_millis(PAUSE_MS)).await;
-        }
     }
 }
 

@@ -21,7 +21,8 @@
 //! * [`processes`] stops and starts processes; [`server`] is the process itself; [`peer_links`] filters frames
 //!   between peers, whose addresses may change; [`peer_ports`] list the members;
 //!   [`strangers`] imitate peers; [`outsiders`] are clones and foreign clusters.
-//! * [`membership`] adds, removes and replaces members; [`disk_loss`] empties a disk and waits for the node's return.
+//! * [`membership`] adds, removes and replaces members; [`disk_loss`] empties a disk and waits for the node's return;
+//!   [`upgrades`] changes the version of the servers.
 //! * [`shards`]: the operators who split the cluster and place its replicas; [`groups`]: what is known of each Raft group.
 //! * [`inspections`] check the resources and the disks of nodes while they run; [`crash_images`] recovers disk
 //!   images that a crash might have left.
@@ -30,6 +31,7 @@
 //! * [`redis`]: the clients of the Redis protocol.
 //! * [`client_link`]: the faults of the network between all clients and their servers.
 //! * [`backups`]: the object store, and restores; [`disasters`]: the loss of the cluster, and its successor.
+//! * [`service`]: the demand that no request fails before the first fault.
 //! * [`outcome`]: the result of a run, and the record that the shrinker needs.
 //!
 //! Everything runs on one thread, on madsim's virtual time. No lock is held while the product is called, except the
@@ -61,9 +63,11 @@ mod peer_ports;
 mod processes;
 mod redis;
 mod server;
+mod service;
 mod shards;
 mod strangers;
 mod triggers;
+mod upgrades;
 
 pub use outcome::{FaultStart, Notes, OperationCounts, OperationStart, RunOutcome, RunRecord};
 

@@ -23,7 +23,7 @@ use super::{
     triggers::{EventTriggers, events_of_disk, events_of_replica},
 };
 use crate::{
-    coverage::{self, StateTransition},
+    coverage::{self, StateTransition, WRITES_LOST},
     disk::{DiskEvent, Hook},
     oracle::{
         OracleResult, Oracles, Violation,
@@ -37,6 +37,9 @@ use crate::{
 
 /// The interval at which a task looks whether the oracles have caught up.
 const ORACLES_POLL: Duration = Duration::from_millis(10);
+
+/// The oracles that first see a loss of writes: a leader lacks them, or has a term that another one has had.
+const SIGNS_OF_LOSS: [&str; 2] = ["LC", "ELS"];
 
 /// The record of a run, its oracles, and its event counters.
 pub(crate) struct Monitor {
@@ -62,6 +65,10 @@ pub(crate) struct Monitor {
     pub passed: BTreeSet<StateTransition>,
     /// Faults may destroy more than the cluster tolerates, so the oracles see neither events nor replies.
     beyond: bool,
+    /// A fault has kept the only copy of some writes from a node that needed it.
+    pub may_lose_writes: bool,
+    /// They were lost then. The oracles and the clients expect them, so no later violation counts.
+    has_lost_writes: bool,
     /// One of those faults is a rollback, after which a second history may begin.
     may_fork: bool,
     /// The replicas that dispute a snapshot, and true once they have installed it. They have told two histories apart, and keep
@@ -86,6 +93,8 @@ impl Monitor {
             groups: BTreeMap::new(),
             passed: BTreeSet::new(),
             beyond: plan.beyond,
+            may_lose_writes: false,
+            has_lost_writes: false,
             may_fork: plan.beyond && plan.faults.iter().any(is_rollback),
             disputing: BTreeMap::new(),
         }
@@ -170,8 +179,26 @@ impl Monitor {
         self.rare.matrix.record(transition, kinds);
     }
 
-    /// Records a violation. The first one is the verdict.
+    /// Takes the run beyond the budget, because acknowledged writes are gone.
+    pub fn lose_writes(&mut self, now_us: u64) {
+        let detail = || json!({ "text": "no reachable node has some acknowledged writes" });
+        (self.journal).note(now_us, EventSource::World, "writes-lost", &[], detail);
+        self.rare.saw(WRITES_LOST);
+        (self.beyond, self.has_lost_writes) = (true, true);
+    }
+
+    /// Records a violation, unless it follows from a permitted loss of writes.
     pub fn report(&mut self, now_us: u64, violation: Violation) {
+        if self.may_lose_writes && !self.beyond && SIGNS_OF_LOSS.contains(&violation.oracle) {
+            self.lose_writes(now_us);
+        }
+        if !self.has_lost_writes {
+            self.condemn(now_us, violation);
+        }
+    }
+
+    /// Records a violation in any case. The first one is the verdict.
+    pub fn condemn(&mut self, now_us: u64, violation: Violation) {
         if !violation.counts() {
             return;
         }
@@ -210,6 +237,16 @@ impl World {
     /// Returns true if faults may have destroyed more than the cluster tolerates.
     pub fn is_beyond(&self) -> bool {
         self.monitor.lock().beyond
+    }
+
+    /// Returns true if the cluster has lost acknowledged writes that no protocol could keep.
+    pub fn has_lost_writes(&self) -> bool {
+        self.monitor.lock().has_lost_writes
+    }
+
+    /// Reports the violation that the last checks have found.
+    pub fn condemn(&self, violation: Violation) {
+        self.monitor.lock().condemn(self.now_us(), violation);
     }
 
     /// Ends the checks that hold only within the fault budget.
@@ -253,6 +290,7 @@ impl World {
         let index = self.executed();
         while self.ask_oracles(|oracles| oracles.judged()) < index
             && !self.has_failed()
+            && !self.has_lost_writes()
             && !self.plan.beyond
         {
             tokio::time::sleep(ORACLES_POLL).await;

@@ -21,7 +21,7 @@ use sisyphus::{
 };
 use tokio::time::{sleep, timeout};
 
-use super::{NO_FAULT, World, nemesis::CALM, processes::ManagedNode};
+use super::{NO_FAULT, World, processes::ManagedNode};
 use crate::{
     disk::Drive,
     draw::{Stream, draw},
@@ -36,7 +36,13 @@ const OUTSIDERS: Stream = Stream::new("outsiders");
 /// The most time for the bootstrap of another cluster.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The interval between two looks at that.
+/// The time before the start of a clone, and that for which it runs.
+const CLONE_TIME: Duration = Duration::from_secs(1);
+
+/// The time for which another cluster calls.
+const CALLING_TIME: Duration = Duration::from_secs(2);
+
+/// The interval between two looks at another cluster.
 const POLL: Duration = Duration::from_millis(50);
 
 /// The time after its last introduction for which a peer certainly knows that a process runs, in microseconds.
@@ -166,11 +172,11 @@ impl World {
         Ok(())
     }
 
-    /// Starts a second process of `node` on a copy of its directory, in the second half of a calm.
+    /// Starts a second process of `node` on a copy of its directory, once the peers know the original again.
     pub(super) fn start_clone(self: &Arc<Self>, index: usize, node: NodeId, copy: Drive) {
         let world = self.clone();
         madsim::task::spawn(as_process(async move {
-            sleep(CALM / 2).await;
+            sleep(CLONE_TIME).await;
             // Without an original that answers, the clone is the member.
             if world.server(node).is_none() || world.is_healed() || world.plan.beyond {
                 return;
@@ -194,7 +200,7 @@ impl World {
                     sleep(POLL).await;
                 }
             };
-            let _ = timeout(CALM / 2, runs_on).await;
+            let _ = timeout(CLONE_TIME, runs_on).await;
         }));
     }
 
@@ -214,7 +220,7 @@ impl World {
         self.tell("foreign-cluster", || {
             format!("another cluster calls {node}")
         });
-        sleep(CALM).await;
+        sleep(CALLING_TIME).await;
     }
 
     /// Runs a cluster whose configuration lists the founders and more new nodes, which bootstrap it without them. The founders
@@ -247,7 +253,7 @@ impl World {
         }
         is_apart.store(false, Ordering::Relaxed);
         self.saw("a rival cluster called the founders");
-        sleep(CALM).await;
+        sleep(CALLING_TIME).await;
     }
 
     /// Bootstraps two clusters of one name, from a list of three and a list of five, in each of which a node of the other one

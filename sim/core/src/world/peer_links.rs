@@ -49,7 +49,7 @@ impl World {
     /// Returns true if the streams of processes that have ended stay open, which delays their successors.
     fn do_streams_linger(&self) -> bool {
         let may_linger = self.plan.buggify && self.plan.deployment == Deployment::Listed;
-        may_linger && !self.is_healed() && !self.is_calm()
+        may_linger && !self.is_healed() && !self.is_copy_needed()
     }
 }
 

@@ -24,7 +24,7 @@ use sisyphus::{
         AssembledNode, Attachments, Dialer, DirectoryAccess, LocalMember, NodeEnd, PeerPorts,
         Platform, StartError, Supervisor, is_stranded, settings::Settings,
     },
-    machine::{self, Command, Request, TEST_VERSION},
+    machine::{Command, Request, TEST_VERSION},
     node::{FailureReason, Node, look},
     rng::Rng,
     rpc::proto::etcdserverpb::{
@@ -221,7 +221,7 @@ impl Platform for Process {
                 node,
                 self.incarnation,
             ))),
-            supported_version: self.supported_version(),
+            supported_version: world.installed_version(node),
             backups: Some(world.backup_target(node)),
             orchestrator: world.orchestrator(node, self.dialer().fork("turns")),
         }
@@ -376,15 +376,6 @@ impl Process {
         let tokens = tokens.expect("a plan's tokens are valid");
         let passwords = Passwords::new(config.auth.bcrypt_cost);
         Authenticator::new(gateway.clone(), tokens, passwords)
-    }
-
-    /// Returns the newest cluster version that the process supports.
-    fn supported_version(&self) -> u32 {
-        let is_upgraded = |ms| self.world.now_us() >= ms * 1_000;
-        match self.world.plan.upgrade_ms.is_some_and(is_upgraded) {
-            true => TEST_VERSION,
-            false => machine::VERSION,
-        }
     }
 }
 

@@ -59,7 +59,7 @@ pub(super) fn add_disasters(plan: &mut Plan, mut rng: Rng) {
         return;
     }
     let mut generator = DisasterGenerator { plan, rng };
-    if has_backups && Feature::Backups.is_enabled() {
+    if has_backups && !generator.plan.previous_version && Feature::Backups.is_enabled() {
         generator.backups();
     } else if diverges && [3, 5].contains(&generator.plan.nodes) {
         // Of four nodes, a snapshot could spread the false state to two, and no majority would agree.

@@ -295,3 +295,12 @@ fn failing_files(
         room_bytes: None,
     }
 }
+
+/// Returns the fault of disks that have only so many bytes left.
+pub(super) fn full_disk(who: FaultTarget, bytes: u64) -> FaultKind {
+    let mut fault = failing_files(who, FileKind::Any, 0, 0);
+    if let FaultKind::Failing { room_bytes, .. } = &mut fault {
+        *room_bytes = Some(bytes);
+    }
+    fault
+}

@@ -68,11 +68,15 @@ pub enum Feature {
     Deployments,
     /// A fault beyond the budget strikes after the last checks.
     Finales,
+    /// A learner is never promoted.
+    Learners,
+    /// Crashes wait for the steps of a split or a repair.
+    AimedCrashes,
 }
 
 impl Feature {
     /// The features with their names.
-    const ALL: [(&'static str, Feature); 31] = [
+    const ALL: [(&'static str, Feature); 33] = [
         ("minorities", Feature::Minorities),
         ("late-copies", Feature::LateCopies),
         ("held-messages", Feature::HeldMessages),
@@ -104,6 +108,8 @@ impl Feature {
         ("wrong-values", Feature::WrongValues),
         ("outages", Feature::Outages),
         ("lasting-faults", Feature::LastingFaults),
+        ("learners", Feature::Learners),
+        ("aimed-crashes", Feature::AimedCrashes),
     ];
 
     /// Returns true if plans may have the feature.

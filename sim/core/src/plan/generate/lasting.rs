@@ -1,13 +1,12 @@
-//! The generation of faults that never end, and that kill no process. A minority has them while the others must serve.
+//! The generation of faults that never end: the loss of a zone, and faults that kill no process. A minority has them while the others must serve.
 
 use sisyphus::{rng::Rng, types::NodeId};
 
-use super::Feature;
+use super::{Feature, effects::full_disk};
 use crate::{
     draw::log_uniform,
     plan::{
-        Direction, DiskModel, Fault, FaultKind, FaultTarget, FileKind, LinkModel, Plan, Trigger,
-        Until,
+        Cut, Direction, DiskModel, Fault, FaultKind, FaultTarget, LinkModel, Plan, Trigger, Until,
     },
 };
 
@@ -31,10 +30,17 @@ pub(super) fn add_fault(plan: &mut Plan, rng: &mut Rng) {
     }
     let who = match rng.below(4) {
         0 => FaultTarget::Nodes(vec![NodeId(rng.between(1, plan.nodes))]),
-        1 if plan.nodes >= 5 && plan.shards == 1 => FaultTarget::LeaderAnd(1),
+        1 | 2 if plan.zones > 0 => FaultTarget::Zone(rng.between(1, plan.zones)),
+        1 if plan.nodes >= 5 => FaultTarget::LeaderAnd(1),
         _ => FaultTarget::Leader,
     };
-    let what = kind(plan, who, rng);
+    let what = match who {
+        FaultTarget::Zone(_) if rng.chance(0.4) => FaultKind::PowerLoss { who },
+        FaultTarget::Zone(_) if rng.chance(0.5) => FaultKind::Partition {
+            cut: Cut::Split { side: who },
+        },
+        _ => kind(plan, who, rng),
+    };
     if !plan.deployment.permits(&what) {
         return;
     }
@@ -56,14 +62,15 @@ fn kind(plan: &Plan, who: FaultTarget, rng: &mut Rng) -> FaultKind {
     let way = *rng.pick(&[Direction::Both, Direction::In, Direction::Out]);
     let slow_ms = log_uniform(rng, 10, 2 * plan.election_ms());
     match rng.below(6) {
-        0 => {
+        // Leaders of the previous version do not check their links.
+        0 if !plan.previous_version => {
             let link = LinkModel {
                 frame_bytes_max: Some(log_uniform(rng, 64, 2_048) as usize),
                 ..plan.link
             };
             FaultKind::Links { who, link, way }
         }
-        1 => {
+        0 | 1 => {
             let link = LinkModel {
                 delay_us_min: slow_ms * 900,
                 delay_us_max: slow_ms * 1_000,
@@ -87,14 +94,6 @@ fn kind(plan: &Plan, who: FaultTarget, rng: &mut Rng) -> FaultKind {
             who,
             syncs_only: rng.chance(0.5),
         },
-        _ => FaultKind::Failing {
-            who,
-            failed_sync_ppm: 0,
-            keeps_dirty: false,
-            failed_write_ppm: 0,
-            failed_read_ppm: 0,
-            files: FileKind::Any,
-            room_bytes: Some(log_uniform(rng, 1, 16 << 10)),
-        },
+        _ => full_disk(who, log_uniform(rng, 1, 16 << 10)),
     }
 }

@@ -5,12 +5,14 @@
 //! *spells* with recovery between them: in a storm the cluster is often down, and a cluster that is down does
 //! nothing wrong. In a few runs one leader after the other is taken away.
 //!
-//! * [`faults`]: triggers, targets and durations; [`effects`]: the parameters of each kind; [`leader_churn`]:
+//! * [`models`]: limits, disks, links and clients; [`faults`]: triggers, targets and durations; [`effects`]: the parameters of each kind; [`leader_churn`]:
 //!   successive losses of the leader; [`held_messages`]: frames that wait for an event;
 //!   [`api`]: the clients of the whole API; [`shards`]: the split and the placement; [`disasters`]: backups, restores and the loss of the cluster;
 //!   [`one_node`]: faults of one node's data and identity; [`quiet_phase`]: outages, idle hours and finales; [`lasting`]: faults that never end;
-//!   [`deployments`], [`stateful_sets`]: the way of deployment, and its operator; [`features`]: switches.
+//!   [`deployments`], [`stateful_sets`]: the way of deployment, and its operator; [`features`]: switches;
+//!   [`shapes`]: learners and the previous version; [`aimed_crashes`]: crashes during a split or a repair.
 
+mod aimed_crashes;
 mod api;
 mod deployments;
 mod disasters;
@@ -20,24 +22,24 @@ mod features;
 mod held_messages;
 mod lasting;
 mod leader_churn;
+mod models;
 mod one_node;
 mod quiet_phase;
+mod shapes;
 mod shards;
 mod stateful_sets;
 
-use sisyphus::{
-    config::{HistoryLimit, Limits},
-    rng::Rng,
-};
+use sisyphus::{config::HistoryLimit, rng::Rng};
 
 pub use self::features::disable_features;
 use self::{
     faults::{FaultGenerator, victim},
     features::Feature,
+    models::{disk, limits, link, workload},
 };
 use super::{
-    ApiWorkload, Deployment, DiskModel, Fault, FaultKind, FaultTarget, LinkModel, Plan, Trigger,
-    Until, VERSION, Workload,
+    ApiWorkload, Deployment, Fault, FaultKind, FaultTarget, HEALTHY_TIMEOUT_MS, Plan, Trigger,
+    Until, VERSION,
 };
 use crate::draw::{Stream, draw, log_uniform};
 
@@ -111,10 +113,6 @@ const CLASSES: [FaultClass; 28] = [
 /// The classes that damage synced data.
 const DESTRUCTIVE: [FaultClass; 3] = [FaultClass::Rot, FaultClass::Lost, FaultClass::Misdirected];
 
-/// The approximate number of operations in a run. More would cost the linearizability checker more time and
-/// find little else.
-const OPERATIONS_MAX: u64 = 2_000;
-
 /// The share of runs whose clients do not use gRPC, which is expensive.
 const DIRECT: f64 = 0.875;
 
@@ -160,6 +158,7 @@ pub(super) fn plan(seed: u64) -> Plan {
         limits: limits(&mut part(1)),
         history: history(&mut part(60)),
         upgrade_ms: None,
+        previous_version: false,
         users: false,
         small_bounds: part(69).chance(SMALL_BOUNDS) && Feature::SmallBounds.is_enabled(),
         small_engine: part(65).chance(SMALL_ENGINE) && Feature::SmallEngine.is_enabled(),
@@ -233,12 +232,15 @@ pub(super) fn plan(seed: u64) -> Plan {
     {
         upgrade(&mut plan, &mut part(62));
     }
+    shapes::choose_version(&mut plan, &mut part(98));
     disasters::add_disasters(&mut plan, part(90));
     one_node::add_faults(&mut plan, part(92));
     deployments::add_faults(&mut plan, steps, &mut part(96));
     shards::add_operators(&mut plan, part(73));
     api::add_alarm(&mut plan, &mut part(94));
     quiet_phase::choose(&mut plan, &mut part(93));
+    shapes::add_learner(&mut plan, &mut part(99));
+    aimed_crashes::add(&mut plan, &mut part(100));
     lasting::add_fault(&mut plan, &mut part(97));
     let is_temporary = |fault: &Fault| is_temporary(&fault.what);
     plan.late_founder = nodes >= 3
@@ -246,6 +248,10 @@ pub(super) fn plan(seed: u64) -> Plan {
         && plan.faults.iter().all(is_temporary)
         && part(68).chance(LATE_FOUNDER);
     api::delay_founder(&mut plan, &mut part(70));
+    if kinds.is_empty() {
+        // Such clients are owed every response.
+        plan.workload.timeout_ms = plan.workload.timeout_ms.max(HEALTHY_TIMEOUT_MS);
+    }
     plan
 }
 
@@ -343,108 +349,5 @@ fn kinds(rng: &mut Rng) -> Vec<FaultClass> {
         0 | 1 => Vec::new(),
         2 => vec![*rng.pick(&CLASSES)],
         _ => CLASSES.into_iter().filter(|_| rng.chance(share)).collect(),
-    }
-}
-
-/// Draws tiny limits, so that rare events of production happen several times a second. The election timeouts
-/// vary widely, because some bugs need frequent changes of the leader and some a stable one.
-pub(super) fn limits(rng: &mut Rng) -> Limits {
-    let tick_ms = *rng.pick(&[10, 25, 25, 50]);
-    let election_ticks = log_uniform(rng, 100, 500).div_ceil(tick_ms).max(4);
-    Limits {
-        tick_ms,
-        heartbeat_ticks: rng.between(1, 2) as u32,
-        election_ticks: election_ticks as u32,
-        memtable_bytes: log_uniform(rng, 1 << 10, 16 << 10) as usize,
-        table_bytes: log_uniform(rng, 1 << 10, 16 << 10) as usize,
-        level0_tables_max: rng.between(2, 4) as usize,
-        segment_bytes: log_uniform(rng, 4 << 10, 64 << 10) as usize,
-        log_entries_kept: log_uniform(rng, 1, 200),
-        log_bytes_kept: log_uniform(rng, 1 << 10, 64 << 10),
-        append_bytes_max: log_uniform(rng, 1 << 10, 16 << 10) as usize,
-        // Cached blocks are not read again, so their damage on the drive would remain undetected.
-        cache_bytes: *rng.pick(&[0, 0, 16 << 10, 64 << 20]),
-        ..Limits::test_min()
-    }
-}
-
-fn disk(rng: &mut Rng) -> DiskModel {
-    let sync_us_max = log_uniform(rng, 500, 8_000);
-    DiskModel {
-        sync_us_min: sync_us_max / *rng.pick(&[1, 2, 10]),
-        sync_us_max,
-        stall_ppm: *rng.pick(&[0, 0, 1_000, 20_000]),
-        stall_us_max: log_uniform(rng, 1_000, 20_000),
-    }
-}
-
-/// Draws a link without losses.
-fn link(rng: &mut Rng) -> LinkModel {
-    let delay_us_max = log_uniform(rng, 500, 10_000);
-    LinkModel {
-        delay_us_min: delay_us_max / *rng.pick(&[1, 2, 10]),
-        delay_us_max,
-        loss_ppm: 0,
-        duplicate_ppm: 0,
-        detour_ppm: 0,
-        detour_us_max: 0,
-        late_us_max: 0,
-        corrupt_ppm: 0,
-        frame_bytes_max: None,
-        hold: None,
-    }
-}
-
-/// Draws clients that stay busy until the end of the fault phase, if nothing delays them.
-fn workload(rng: &mut Rng, safety_ms: u64) -> Workload {
-    // The maximum of two draws favours many clients, because some are always delayed.
-    let clients = rng.between(1, 8).max(rng.between(1, 8));
-    // Some runs have few requests: then the logs are equal for a while, and any node may be elected.
-    let think_ms_max = match rng.chance(0.15) {
-        true => log_uniform(rng, 200, 2_000),
-        false => log_uniform(rng, 2, 50).max(clients * safety_ms / OPERATIONS_MAX),
-    };
-    let registers = Workload {
-        clients,
-        operations: 2 * OPERATIONS_MAX / clients,
-        keys: log_uniform(rng, 1, 20),
-        puts: rng.between(1, 5),
-        gets: rng.between(1, 5),
-        deletes: rng.between(0, 2),
-        swaps: rng.between(0, 3),
-        value_bytes_max: log_uniform(rng, 16, 1_024),
-        think_ms_max,
-        timeout_ms: log_uniform(rng, 50, 800),
-        readers_percent: *rng.pick(&[0, 25, 50, 50]),
-        lost_answer_ppm: *rng.pick(&[0, 10_000, 100_000]),
-        retries: rng.between(0, 3),
-        ..Workload::default()
-    };
-    parts(rng, registers)
-}
-
-/// Adds the other generators of operations: none in two runs of five, otherwise each with p = 1/2. The weight
-/// of registers is about 9.
-fn parts(rng: &mut Rng, registers: Workload) -> Workload {
-    let only_registers = rng.chance(0.4);
-    let mut weight = |most| match rng.chance(0.5) && !only_registers {
-        true => rng.between(1, most),
-        false => 0,
-    };
-    let (scans, stale) = (weight(4), weight(40));
-    let (appends, rotations, transfers) = (weight(8), weight(8), weight(8));
-    let bundles = weight(8);
-    Workload {
-        bundles,
-        bundled: rng.between(2, 6),
-        scans,
-        stale_percent: stale,
-        appends,
-        lists: rng.between(1, 6),
-        rotations,
-        ring: rng.between(3, 8),
-        transfers,
-        accounts: rng.between(2, 6),
-        ..registers
     }
 }

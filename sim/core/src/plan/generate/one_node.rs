@@ -14,11 +14,18 @@ use crate::{
 /// The share of runs with each kind of episode, among those that can have it.
 const EPISODE: f64 = 0.04;
 
-/// The share of single nodes whose clusters grow before they lose their disks.
-const GROWN: f64 = 0.15;
+/// The share of single nodes whose clusters grow before they lose their data.
+const GROWN: f64 = 0.3;
 
 /// The share of rollbacks that exceed the fault budget.
 const BEYOND: f64 = 0.4;
+
+/// The share of episodes whose holder returns only after the victim.
+const LATE_HOLDER: f64 = 0.25;
+
+/// The share of rollbacks to a copy that was made file by file, and of those to a copy from the first moments of the cluster.
+const BY_FILE: f64 = 0.4;
+const AT_BIRTH: f64 = 0.2;
 
 /// The kinds of damage to the contents of a file.
 const CORRUPTIONS: [Corruption; 5] = [
@@ -85,23 +92,46 @@ pub(super) fn add_faults(plan: &mut Plan, mut rng: Rng) {
     generator.episode(feature);
 }
 
-/// Has a single node gain two peers, and then lose its disk.
+/// Has a single node gain two peers, and then lose its disk, or return to a copy from when it was alone. Or it stays the only voter,
+/// and returns to an earlier copy.
 fn lose_first_node(plan: &mut Plan, rng: &mut Rng) {
     if plan.deployment != Deployment::Listed || !Feature::FirstNodes.is_enabled() {
         return;
     }
     let share = *rng.pick(&[0.0, 0.2]);
     plan.faults.retain(|_| rng.chance(share));
-    let wipe = FaultKind::Wipe {
-        who: FaultTarget::Nodes(vec![NodeId(1)]),
-        directory: String::new(),
+    let who = FaultTarget::Nodes(vec![NodeId(1)]);
+    let (copied_ms, is_wiped) = (log_uniform(rng, 20, ROLL_CALL_MS + 400), rng.chance(0.4));
+    let growth = match is_wiped || rng.chance(0.6) {
+        true => vec![FaultKind::Grow, FaultKind::Grow],
+        false => vec![FaultKind::Learner],
     };
     let mut ms = ROLL_CALL_MS;
-    for what in [FaultKind::Grow, FaultKind::Grow, wipe] {
+    for what in growth {
         ms += rng.between(400, 900);
-        let length_ms = log_uniform(rng, 1, 400);
-        plan.add_fault(Trigger::At { ms }, what, Until::After { ms: length_ms });
+        plan.add_fault(Trigger::At { ms }, what, Until::After { ms: 1 });
     }
+    ms += rng.between(400, 900);
+    let (what, from_ms, length_ms) = match is_wiped {
+        true => (
+            FaultKind::Wipe {
+                who,
+                directory: String::new(),
+            },
+            ms,
+            log_uniform(rng, 1, 400),
+        ),
+        false => (
+            FaultKind::Rollback { who, file_ms: None },
+            copied_ms,
+            ms - copied_ms,
+        ),
+    };
+    plan.add_fault(
+        Trigger::At { ms: from_ms },
+        what,
+        Until::After { ms: length_ms },
+    );
     plan.safety_ms = plan.safety_ms.max(ms + 2 * ROLL_CALL_MS);
 }
 
@@ -157,6 +187,16 @@ impl EpisodeGenerator<'_> {
         back_ms
     }
 
+    /// Does the same, mostly for so short a time that its copy is there when the victim needs it.
+    fn depose_briefly(&mut self) {
+        if self.rng.chance(LATE_HOLDER) {
+            self.depose(0);
+        } else {
+            let who = self.after_victim(1);
+            self.add(self.to_ms - 1, self.to_ms + 1, FaultKind::Crash { who });
+        }
+    }
+
     fn damage(&mut self, kinds: &[Corruption]) {
         let what = FaultKind::NeededDamage {
             who: self.after_victim(0),
@@ -165,7 +205,7 @@ impl EpisodeGenerator<'_> {
         };
         self.add(self.from_ms, self.to_ms, what);
         self.lag();
-        self.depose(0);
+        self.depose_briefly();
     }
 
     /// Adds a rollback. Beyond the budget the victim and the laggers go on without the holder, perhaps in its term.
@@ -178,10 +218,20 @@ impl EpisodeGenerator<'_> {
         let wait_ms = if is_beyond { ROLL_CALL_MS } else { 0 };
         self.to_ms += wait_ms;
         let who = self.after_victim(0);
-        self.add(self.from_ms, self.to_ms, FaultKind::Rollback { who });
+        let file_ms = self
+            .rng
+            .chance(BY_FILE)
+            .then(|| log_uniform(&mut self.rng, 1, 20));
+        let copied_ms = match self.rng.chance(AT_BIRTH) {
+            true => log_uniform(&mut self.rng, 5, 500),
+            false => self.from_ms,
+        };
+        self.add(copied_ms, self.to_ms, FaultKind::Rollback { who, file_ms });
         self.lag();
-        let back_ms = self.depose(wait_ms);
-        if is_beyond {
+        if !is_beyond {
+            self.depose_briefly();
+        } else {
+            let back_ms = self.depose(wait_ms);
             self.plan.beyond = true;
             self.plan.safety_ms = self.plan.safety_ms.max(back_ms + wait_ms);
             for ms in [self.from_ms + 1, back_ms - 1] {

@@ -35,11 +35,8 @@ const FOUNDING_US: u64 = 3_000_000;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl World {
-    /// Runs the finale of the plan on the audited cluster, whose nodes have stopped.
-    pub(super) async fn run_finale(self: &Arc<Self>) -> OracleResult {
-        let Some(finale) = self.plan.finale else {
-            return Ok(());
-        };
+    /// Runs a finale on the audited cluster, whose nodes have stopped.
+    pub(super) async fn run_finale(self: &Arc<Self>, finale: Finale) -> OracleResult {
         let nodes = self.node_ids();
         if !self.impaired().is_empty() || !nodes.iter().all(|node| self.is_sound(*node)) {
             return Ok(());
@@ -77,7 +74,7 @@ impl World {
         Ok(())
     }
 
-    fn restart(&self, nodes: &[NodeId]) {
+    pub(super) fn restart(&self, nodes: &[NodeId]) {
         for node in nodes {
             self.restart_after(*node, || {});
         }
@@ -101,7 +98,7 @@ impl World {
     }
 
     /// Waits until each of these nodes has taken a write.
-    async fn await_writes(&self, nodes: &[NodeId]) -> OracleResult {
+    pub(super) async fn await_writes(&self, nodes: &[NodeId]) -> OracleResult {
         let deadline = self.deadline();
         for node in nodes {
             while !self.put_own_name(*node, "%finale".into()).await {

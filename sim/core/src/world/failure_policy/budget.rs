@@ -1,20 +1,10 @@
 //! The fault budget: which data a fault may destroy, and which nodes the cluster can do without.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, iter::once};
 
-use sisyphus::{
-    cluster::Roster,
-    gateway::SHARD,
-    types::{NodeId, ShardId},
-};
+use sisyphus::{cluster::Roster, gateway::SHARD, types::NodeId};
 
-use crate::{
-    plan::SPARES,
-    world::{World, groups::GroupRecord},
-};
-
-/// A smaller cluster has no majority without one of its nodes.
-const NODES_MIN: usize = 3;
+use crate::{plan::SPARES, world::World};
 
 /// Node ids that must be left when a disk is emptied: the return may take several attempts.
 const IDS_LEFT_MIN: u64 = 4;
@@ -32,11 +22,6 @@ pub(in crate::world) enum MemberChange {
     Update,
 }
 
-/// Returns whether a cluster of so many nodes has a majority of intact ones.
-fn has_intact_majority(nodes: usize, impaired: usize) -> bool {
-    2 * impaired < nodes
-}
-
 impl World {
     /// Returns the nodes whose drives are damaged, and those that are being replaced or removed.
     pub(crate) fn impaired(&self) -> BTreeSet<NodeId> {
@@ -51,66 +36,44 @@ impl World {
         self.drive(node).damaged().is_empty() && self.with_node(node, |it| it.falsified.is_none())
     }
 
+    /// Returns whether every set of voters of every group has a majority beside `nodes`, with enough copies of everything that is
+    /// committed. `copies` gives their number for the size of a majority.
+    fn is_left_beside(&self, nodes: &BTreeSet<NodeId>, copies: fn(usize) -> usize) -> bool {
+        // A removed node may still be a voter to the others, until they have applied the change.
+        let others = &BTreeSet::from_iter(self.node_ids()) - nodes;
+        once(SHARD).chain(self.data_shards()).all(|shard| {
+            let (sets, committed) = self.group(shard, |it| (it.voter_sets(), it.committed));
+            sets.iter().all(|voters| {
+                let (left, majority) = (voters & &others, voters.len() / 2 + 1);
+                let count = copies(majority);
+                left.len() >= majority
+                    && (count == 0
+                        || self.ask_oracles(|it| it.is_durable_on(shard, committed, &left, count)))
+            })
+        })
+    }
+
+    /// Returns whether the cluster owes all services while `nodes` are away, and the impaired ones.
+    pub(crate) fn has_core_beside(&self, nodes: &BTreeSet<NodeId>) -> bool {
+        self.is_left_beside(&(nodes | &self.impaired()), |_| 0)
+    }
+
     /// Returns whether a fault may take data from `node` that a majority needs. Another voter of each group then has all of it.
     pub(in crate::world) fn may_lose_needed(&self, node: NodeId) -> bool {
-        let is_held = |shard| self.is_committed_beside(shard, &BTreeSet::from([node]), |_| 1);
         self.plan.beyond
             || !self.is_changing_members()
                 && self.impaired().is_empty()
                 && self.has_spares(1)
-                && is_held(SHARD)
-                && self.data_shards().into_iter().all(is_held)
-    }
-
-    /// Returns whether each set of voters of a group has at least three, and enough beside `nodes` that hold everything committed.
-    /// `needed` gives their number for the size of a set.
-    fn is_committed_beside(
-        &self,
-        shard: ShardId,
-        nodes: &BTreeSet<NodeId>,
-        needed: fn(usize) -> usize,
-    ) -> bool {
-        self.group(shard, GroupRecord::voter_sets)
-            .iter()
-            .all(|voters| {
-                voters.len() >= NODES_MIN
-                    && self.is_committed_on(shard, &(voters - nodes), needed(voters.len()))
-            })
+                && self.is_left_beside(&[node].into(), |_| 1)
     }
 
     /// Returns whether a fault may damage synced data of `node`.
     pub(in crate::world) fn may_damage(&self, node: NodeId) -> bool {
-        if self.plan.beyond {
-            return true;
-        }
-        let Some(voters) = self.settled_voters() else {
-            return false;
-        };
-        let mut impaired = self.impaired();
-        impaired.insert(node);
-        let majority = voters.len() / 2 + 1;
-        // A removed node may still be a voter to the others, until they have applied the change.
-        let present: BTreeSet<NodeId> = self.node_ids().into_iter().collect();
-        let intact = voters.difference(&impaired).copied();
-        let intact: BTreeSet<NodeId> = intact.filter(|node| present.contains(node)).collect();
-        self.has_spares(impaired.len() as u64)
-            && intact.len() >= majority
-            && self.is_committed_on(SHARD, &intact, majority)
-            && self.shards_can_do_without(&impaired)
-    }
-
-    /// Returns whether at least `count` of `nodes` hold everything that a group has committed, durably and identically.
-    fn is_committed_on(&self, shard: ShardId, nodes: &BTreeSet<NodeId>, count: usize) -> bool {
-        let committed = self.group(shard, |group| group.committed);
-        self.ask_oracles(|oracles| oracles.is_durable_on(shard, committed, nodes, count))
-    }
-
-    /// Returns whether every data shard has a majority with all its entries beside these nodes, wherever its replicas move.
-    pub(crate) fn shards_can_do_without(&self, nodes: &BTreeSet<NodeId>) -> bool {
-        let is_tolerated = |shard| self.is_committed_beside(shard, nodes, |voters| voters / 2 + 1);
-        // Any two nodes may come to be two of the three of a shard.
-        self.plan.shards == 1
-            || nodes.len() <= 1 && self.data_shards().into_iter().all(is_tolerated)
+        let impaired = &self.impaired() | &[node].into();
+        self.plan.beyond
+            || !self.is_set_changing()
+                && self.has_spares(impaired.len() as u64)
+                && self.is_left_beside(&impaired, |majority| majority)
     }
 
     /// Takes `node` out of the cluster for good, or its data. Returns false, and does nothing, if the cluster
@@ -118,13 +81,10 @@ impl World {
     pub(in crate::world) fn try_lose(&self, node: NodeId) -> bool {
         let mut impaired = self.impaired();
         impaired.insert(node);
-        let nodes = self.node_ids().len();
         // An unusable node already waits for its replacement.
         let is_unusable = self.with_node(node, |state| state.unusable);
-        if nodes < NODES_MIN
-            || is_unusable
-            || !has_intact_majority(nodes, impaired.len())
-            || !self.shards_can_do_without(&impaired)
+        if is_unusable
+            || !self.is_left_beside(&impaired, |majority| majority)
             || !self.begin_change(MemberChange::Replace(node))
         {
             return false;
@@ -184,15 +144,13 @@ impl World {
 
     /// Returns whether the cluster can do without `node`.
     pub(in crate::world) fn may_remove(&self, node: NodeId) -> bool {
-        let nodes = self.node_ids().len();
-        let mut impaired = self.impaired();
-        impaired.remove(&node);
-        let is_tolerated = nodes > 2 && has_intact_majority(nodes - 1, impaired.len());
-        self.is_present(node) && is_tolerated
+        let voters = &self.agreed_roster().membership.voters - &[node].into();
+        let impaired = &voters & &self.impaired();
+        self.is_present(node) && voters.len() > 1 && 2 * impaired.len() < voters.len()
     }
 
     /// Returns whether a minority of `nodes` may stay away while the cluster is judged: they and no others
-    /// vote, and none will have to be replaced.
+    /// are members, and none will have to be replaced.
     pub(crate) fn may_leave_out_minority(&self, nodes: &BTreeSet<NodeId>) -> bool {
         let is_intact = |node: &NodeId| self.is_intact(*node);
         // A late founder votes only after a majority of the others has let it join.
@@ -200,9 +158,9 @@ impl World {
             |node: &NodeId| !self.plan.is_late_founder(*node) || self.server(*node).is_some();
         !self.is_changing_members()
             && nodes.iter().all(has_joined)
-            && self.settled_voters().as_ref() == Some(nodes)
+            && self.settled_voters().is_some()
             && nodes.iter().all(is_intact)
-            && (self.rosters().iter()).all(|roster| roster.membership.voters == *nodes)
+            && (self.rosters().iter()).all(|roster| roster.membership.members() == *nodes)
     }
 
     /// Reserves the right to change the membership, and a spare machine if one is needed. Returns false if
@@ -231,16 +189,5 @@ impl World {
     /// Returns whether so many spare machines are left.
     fn has_spares(&self, count: u64) -> bool {
         self.fleet.lock().spares_taken + count <= SPARES
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn less_than_half_of_the_nodes_may_be_impaired() {
-        let most = |nodes| (0..=nodes).rfind(|impaired| has_intact_majority(nodes, *impaired));
-        assert_eq!([1, 2, 3, 4, 5].map(most), [0, 0, 1, 1, 2].map(Some));
     }
 }

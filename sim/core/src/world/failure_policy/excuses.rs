@@ -69,7 +69,9 @@ impl NodeFacts {
             // With a failing drive it starts again: the others may be too few to remove it without its vote.
             return failing.or(Some(Excuse::Removed));
         }
-        match self.names_damage(text) {
+        match self.names_damage(text)
+            || self.is_beyond && (failing.is_none() || !self.damaged.is_empty())
+        {
             true => Some(Excuse::DamagedData),
             false => failing,
         }
@@ -78,7 +80,7 @@ impl NodeFacts {
     /// Returns whether `reason` names a damaged file.
     fn names_damage(&self, reason: &str) -> bool {
         let mut damaged = self.damaged.iter();
-        self.is_beyond || damaged.any(|file| reason.contains(file.as_str()))
+        damaged.any(|file| reason.contains(file.as_str()))
     }
 }
 

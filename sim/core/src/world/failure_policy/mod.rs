@@ -4,10 +4,9 @@
 //! The last intact copy of an acknowledged entry must never be destroyed, since no protocol could restore it.
 //! So destructive faults strike only where the cluster tolerates them, and every failure after them is a bug.
 //! Invariants:
-//! * Fewer than half of the voters are *impaired*: damaged, or being replaced.
-//! * Everything committed is durable on a majority of the voters that are not impaired. Only a fault that is the first to impair a
-//!   node, and that ends all others for a while, may leave it on a single voter.
-//! * The same holds for each data shard. In a run with shards at most one node is impaired.
+//! * A majority of the voters of each group is not *impaired*: damaged, or being replaced.
+//! * Everything committed is durable on such a majority. Only a fault that is the first to impair a node may leave it on a single
+//!   voter. If another fault acts while that copy is needed, a loss of writes is no violation, and takes the run beyond the budget.
 //! * At most one membership change is in progress.
 //! * Each impaired node can be replaced by a spare machine.
 //!

@@ -120,13 +120,13 @@ impl ReleaseOperator {
         if self.template().is_legacy {
             return;
         }
-        self.world.begin_calm(None);
+        self.world.set_calm(true);
         self.settle().await;
         self.until(|objects| objects.pods.keys().all(|it| objects.answered.contains(it)))
             .await;
         self.set_replicas(replicas, outage);
         self.settle().await;
-        self.world.end_calm();
+        self.world.set_calm(false);
     }
 
     fn set_replicas(&self, replicas: usize, outage: Option<ApiOutage>) {

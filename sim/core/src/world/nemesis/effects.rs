@@ -54,7 +54,7 @@ impl World {
                 }
             }
             FaultKind::Damage { how, prefix, .. } => self.damage(index, nodes[0], *how, prefix),
-            FaultKind::Rollback { .. } | FaultKind::Clone { .. } => {
+            FaultKind::Rollback { file_ms: None, .. } | FaultKind::Clone { .. } => {
                 self.copy_directory(index, nodes[0]);
             }
             // It strikes at its end.
@@ -77,6 +77,9 @@ impl World {
             FaultKind::ShardCut { .. } => self.cut_shard(index, self.shard_of(index), nodes),
             // These need a task, which the agenda starts.
             FaultKind::Grow
+            | FaultKind::Learner
+            | FaultKind::Upgrade { .. }
+            | FaultKind::Rollback { .. }
             | FaultKind::Split { .. }
             | FaultKind::FirstSplit { .. }
             | FaultKind::CancelSplit
@@ -119,7 +122,14 @@ impl World {
         drop(state);
         let world = self.clone();
         match &self.plan.faults[index].what {
-            FaultKind::Grow => drop(madsim::task::spawn(world.grow())),
+            FaultKind::Grow => drop(madsim::task::spawn(world.grow(false))),
+            FaultKind::Learner => drop(madsim::task::spawn(world.grow(true))),
+            FaultKind::Upgrade { returns } => drop(madsim::task::spawn(world.upgrade(*returns))),
+            FaultKind::Rollback {
+                file_ms: Some(ms), ..
+            } => {
+                drop(madsim::task::spawn(world.copy_files(index, nodes[0], *ms)));
+            }
             FaultKind::Pause { slice_ms, .. } => {
                 drop(madsim::task::spawn(
                     world.slow_down(index, nodes, *slice_ms),
@@ -245,6 +255,8 @@ impl World {
             | FaultKind::Resign { .. }
             | FaultKind::Replace { .. }
             | FaultKind::Grow
+            | FaultKind::Learner
+            | FaultKind::Upgrade { .. }
             | FaultKind::Shrink { .. }
             | FaultKind::Lead { .. }
             | FaultKind::Reconfigure { .. }

@@ -3,7 +3,7 @@
 //! * This file: the agenda of faults and follow-up tasks.
 //! * [`effects`]: the effect of each kind of fault, and how it is undone.
 //! * [`partitions`]: the links that a partition cuts; [`drives`]: faults of drives; [`operations`]: restarts
-//!   with new limits, and bursts of clients; [`earlier_copies`]: faults that strike at their end, in a *calm*.
+//!   with new limits, and bursts of clients; [`earlier_copies`]: faults that take needed data.
 //!
 //! A fault that waits for an event strikes within the event, on the task that caused it. Work that is
 //! impossible there, such as dropping the values of the calling process or sending a request to a server, goes
@@ -30,7 +30,6 @@ use sisyphus::{
 };
 use tokio::sync::Notify;
 
-pub(super) use self::earlier_copies::CALM;
 use super::{World, crash_images::CrashImage, outcome::FaultStart};
 use crate::{
     disk::Drive,
@@ -55,8 +54,10 @@ struct Agenda {
     /// Faults in force, by their indices in the plan.
     active: BTreeMap<usize, ActiveFault>,
     is_healed: bool,
-    /// The time before which no fault begins, in microseconds.
-    calm_until_us: u64,
+    /// True while no fault begins.
+    is_calm: bool,
+    /// The time until which a node may need the only copy of some writes, in microseconds.
+    needed_until_us: u64,
     /// The copies of directories, by the indices of their faults.
     copies: BTreeMap<usize, Drive>,
     /// Disk images that wait for their recovery.
@@ -90,6 +91,8 @@ enum Task {
     Begin(usize),
     /// A fault that has ended takes effect on a node.
     Strike(usize, NodeId),
+    /// A node may need the only copy of some writes.
+    WatchHolders,
     /// A process ended because of a drive that is repaired already.
     RepairDrive(NodeId),
     /// A machine was lost.
@@ -223,6 +226,7 @@ impl World {
             Task::Flap(fault) => self.flap(fault),
             Task::Begin(fault) => self.begin_operation(fault),
             Task::Strike(fault, node) => self.strike(fault, node),
+            Task::WatchHolders => self.watch_holders(),
             Task::RepairDrive(node) => self.repair_drive(node),
             Task::RecoverImages => {
                 for image in self.nemesis.take_images() {
@@ -250,8 +254,8 @@ impl World {
             self.resolve(target, self.shard_of(index), subject)
         });
         {
-            let is_withheld = self.is_calm() && !matches!(fault.what, FaultKind::Kubectl { .. });
             let mut state = self.nemesis.state.lock();
+            let is_withheld = state.is_calm && !matches!(fault.what, FaultKind::Kubectl { .. });
             if state.is_healed || is_withheld || (target.is_some() && nodes.is_empty()) {
                 return;
             }
@@ -324,6 +328,14 @@ impl World {
         state.agenda.retain(|(_, task)| is_kept(task));
         drop(state);
         self.end_faults(lasting);
+    }
+
+    /// Ends all faults and lets none begin, or ends such a calm.
+    pub(super) fn set_calm(&self, is_calm: bool) {
+        self.nemesis.state.lock().is_calm = is_calm;
+        if is_calm {
+            self.end_faults(&[]);
+        }
     }
 
     /// Ends the faults that are in force, except for the `lasting` ones.
@@ -402,6 +414,13 @@ impl World {
                 leader.map_or_else(BTreeSet::new, |leader| self.next_to(leader, *others))
             }
             FaultTarget::Struck => subject.into_iter().collect(),
+            FaultTarget::Zone(machine) => {
+                let nodes = self.node_ids().into_iter();
+                let zone = machine.checked_rem(self.plan.zones);
+                nodes
+                    .filter(|node| zone.is_some() && self.zone_number(*node) == zone)
+                    .collect()
+            }
             FaultTarget::All => self.node_ids().into_iter().collect(),
         };
         nodes.retain(|node| self.is_present(*node));

@@ -95,6 +95,10 @@ pub(in crate::world) fn events_of_disk(event: DiskEvent, path: &str) -> [Option<
             Some(NodeEvent::QuarantineMarked)
         }
         _ if path.starts_with("evidence") => Some(NodeEvent::EvidenceKept),
+        _ if path.starts_with("DAMAGED") || path.starts_with("damaged") => {
+            Some(NodeEvent::RepairMarked)
+        }
+        _ if path.starts_with("LEFT-") => Some(NodeEvent::ReplicaMarked),
         _ => special,
     };
     [Some(kind), special]
