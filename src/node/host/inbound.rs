@@ -33,27 +33,24 @@ impl Node {
         {
             relay.heard(from);
         }
+        let put = |shard, message| {
+            if let Some(replica) = self.replica(shard) {
+                replica.peers.put(message, frame_bytes);
+            }
+        };
         match content {
             // No node relays a frame twice.
             PeerFrame::Relayed(_) => {}
             PeerFrame::Call(call) => inner.sharding.take_call(from, call),
             PeerFrame::Claim(claim) => self.take_claim(from, claim),
-            PeerFrame::Notice(shard, notice) => {
-                if let Some(replica) = self.replica(shard) {
-                    (replica.peers).put(InboxMessage::Notice(notice), frame_bytes);
+            PeerFrame::Notice(shard, notice) => put(shard, InboxMessage::Notice(notice)),
+            PeerFrame::Replica(shard, PeerBody::ForwardReply(reply)) => {
+                if let Some(reply) = inner.sharding.take_reply(shard, reply) {
+                    let body = PeerBody::ForwardReply(reply);
+                    put(shard, InboxMessage::Body(from, body));
                 }
             }
-            PeerFrame::Replica(shard, mut body) => {
-                if let PeerBody::ForwardReply(reply) = body {
-                    match inner.sharding.take_reply(shard, reply) {
-                        Some(reply) => body = PeerBody::ForwardReply(reply),
-                        None => return Ok(()),
-                    }
-                }
-                if let Some(replica) = self.replica(shard) {
-                    (replica.peers).put(InboxMessage::Body(from, body), frame_bytes);
-                }
-            }
+            PeerFrame::Replica(shard, body) => put(shard, InboxMessage::Body(from, body)),
         }
         Ok(())
     }

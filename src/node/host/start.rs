@@ -9,15 +9,15 @@ use super::upkeep;
 use crate::{
     env::{
         LogLimit,
-        task::{Receiver, Tasks, channel, watch},
+        task::{Tasks, channel, watch},
     },
     node::{
-        Environment, LogStore, Node, NodeConfig, NodeOptions, Sharding, StartError, data_dir,
+        Environment, Node, NodeConfig, NodeOptions, Sharding, StartError, data_dir,
         disk_space::{SpaceMonitor, file_systems},
         host::{NodeShared, claims::ClaimBoard},
         log_store::{
             reopen::LogReopener,
-            writer::{QUEUE_JOBS, Writer, WriterJob},
+            writer::{QUEUE_JOBS, Writer},
         },
         replica::{open::Pipeline, recovery::RecoveredShard, resources::NodeResources},
         shard::SYSTEM,
@@ -70,7 +70,14 @@ impl Node {
             }
             // Opening may have changed the logs. The changes are durable before the node sends a message.
             store.commit().await?;
-            let mut writer = log_writer(&node, store, jobs);
+            let limits = &node.config.limits;
+            let reopener = LogReopener {
+                node: node.config.node,
+                disk: node.disk.clone(),
+                clock: node.clock.clone(),
+                segment_bytes: limits.segment_bytes,
+            };
+            let mut writer = Writer::new(store, reopener, jobs, limits, node.failure.clone());
             writer.attach(system.writer_link());
             for pipeline in data {
                 writer.attach(pipeline.writer_link());
@@ -94,17 +101,4 @@ impl Node {
             Ok(Node { inner })
         })
     }
-}
-
-/// Creates the log writer, without replicas.
-fn log_writer(node: &NodeResources, store: LogStore, jobs: Receiver<WriterJob>) -> Writer {
-    let limits = &node.config.limits;
-    let reopener = LogReopener {
-        node: node.config.node,
-        disk: node.disk.clone(),
-        clock: node.clock.clone(),
-
-        segment_bytes: limits.segment_bytes,
-    };
-    Writer::new(store, reopener, jobs, limits, node.failure.clone())
 }

@@ -34,7 +34,6 @@ pub(crate) struct LogReopener {
     pub(crate) node: NodeId,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) clock: Clock,
-
     pub(crate) segment_bytes: usize,
 }
 
