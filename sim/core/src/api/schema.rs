@@ -120,6 +120,15 @@ impl ApiRequest {
     pub fn is_blocking(&self) -> bool {
         matches!(self, ApiRequest::Lock(_) | ApiRequest::Campaign(_))
     }
+
+    /// Returns true if the call adds, removes, updates or promotes a member.
+    pub fn changes_members(&self) -> bool {
+        use ApiRequest::*;
+        matches!(
+            self,
+            MemberAdd(_) | MemberRemove(_) | MemberUpdate(_) | MemberPromote(_)
+        )
+    }
 }
 
 impl fmt::Display for ApiRequest {

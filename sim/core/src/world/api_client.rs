@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use serde_json::json;
 use sisyphus::{
     env::task::watch,
+    gateway::SHARD,
     rng::Rng,
     rpc::{etcd::is_not_done, proto::etcdserverpb::CompactionRequest},
     types::{Certainty, NodeId, RequestId, WriteIdentity},
@@ -158,9 +159,13 @@ impl ApiClient {
             && operation
                 .timeout_ms
                 .is_some_and(|ms| world.owes_service(ms));
+        let term = || world.server(node).map(|it| it.term(SHARD));
+        let first_term = term();
         let result = self.call(node, &operation, way).await;
+        // Clients transfer the leadership. The answer to a change of members may be lost with it; the log has that to a write.
         if let Err(status) = &result
             && is_owed
+            && (term() == first_term || !operation.request.changes_members())
         {
             world.service_failed(node, &operation, status);
         }
