@@ -3,7 +3,7 @@
 //! A server of that version is this one, which claims no newer version. If the cluster version rises while a member runs it,
 //! that member stops serving, which is a violation.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use sisyphus::{
     gateway::SHARD,
@@ -68,11 +68,17 @@ impl World {
         }
     }
 
-    /// Checks that the cluster reaches the version that all its members support.
+    /// Checks that the cluster reaches the version that all its members support. One that does not run counts with its last
+    /// announcement.
     pub(crate) async fn await_version(&self) -> OracleResult {
         let deadline = self.deadline();
         loop {
-            let supported = self.servers().map(|it| it.supported_version()).min();
+            let running =
+                BTreeMap::from_iter(self.servers().map(|it| (it.id(), it.supported_version())));
+            let roster = self.agreed_roster();
+            let versions = (roster.members.iter())
+                .map(|it| running.get(&it.id).unwrap_or(&it.supported_version));
+            let supported = versions.min().copied();
             let reached = self.servers().map(|it| it.cluster_version(SHARD)).min();
             if reached >= supported {
                 return Ok(());
