@@ -139,27 +139,23 @@ impl World {
         slot: NodeId,
         request: ApiRequest,
     ) -> OracleResult {
-        let deadline = self.deadline();
-        loop {
+        let is_final = |status: &Status| {
+            is_not_done(status)
+                && (matches!(status.code(), Code::NotFound | Code::ResourceExhausted)
+                    || status.message().contains("lease already exists"))
+        };
+        let attempt = || async {
             let node = self.node_in_slot(slot);
-            let is_final = |status: &Status| {
-                is_not_done(status)
-                    && (matches!(status.code(), Code::NotFound | Code::ResourceExhausted)
-                        || status.message().contains("lease already exists"))
-            };
-            let Some(status) = self
-                .call_last(node, request.clone())
-                .await
-                .err()
-                .filter(|status| !is_final(status))
-            else {
-                return Ok(());
-            };
-            self.request_failed(node, status.message());
-            let error = status.message();
-            let what = format!("{node} does not respond to `{request}`: {error}");
-            self.pause_owed(deadline, what).await?;
-        }
+            match self.call_last(node, request.clone()).await {
+                Err(status) if !is_final(&status) => {
+                    let error = status.message();
+                    self.request_failed(node, error);
+                    Err(format!("{node} does not respond to `{request}`: {error}"))
+                }
+                _ => Ok(()),
+            }
+        };
+        self.retry(self.deadline(), attempt).await
     }
 
     /// Makes a final call of the administrator at `node`, which the oracles see.

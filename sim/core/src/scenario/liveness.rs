@@ -184,21 +184,23 @@ impl World {
         call: impl Fn(u64) -> Call,
         deadline: u64,
     ) -> Result<Outcome, Violation> {
-        for attempt in 0.. {
-            let node = self.node_in_slot(slot);
-            let call = call(attempt);
-            let error = match self.send_last(node, &call).await {
-                Ok(outcome) => return Ok(outcome),
-                Err(error) => error,
-            };
-            self.request_failed(node, &error.to_string());
-            if error.to_string().contains("space exceeded") {
-                self.end_alarm(node).await;
+        let mut attempts = 0..;
+        let attempt = || {
+            let call = call(attempts.next().unwrap_or_default());
+            async move {
+                let node = self.node_in_slot(slot);
+                let error = match self.send_last(node, &call).await {
+                    Ok(outcome) => return Ok(outcome),
+                    Err(error) => error.to_string(),
+                };
+                self.request_failed(node, &error);
+                if error.contains("space exceeded") {
+                    self.end_alarm(node).await;
+                }
+                Err(format!("{node} does not respond to `{call}`: {error}"))
             }
-            let what = format!("{node} does not respond to `{call}`: {error}");
-            self.pause_owed(deadline, what).await?;
-        }
-        unreachable!("time passes with every attempt")
+        };
+        self.retry(deadline, attempt).await
     }
 
     async fn send_last(&self, node: NodeId, call: &Call) -> Result<Outcome, CallError> {

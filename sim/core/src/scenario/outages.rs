@@ -396,20 +396,15 @@ impl World {
     where
         F: Future<Output = Result<(), GatewayError>> + Send + 'static,
     {
-        let deadline = self.deadline();
-        loop {
-            let error = match self.ask_gateway(node, self.patience(), &request).await {
-                Some(Ok(())) => return Ok(()),
-                Some(Err(error @ GatewayError::Refused(Refusal::NoSpace))) => {
-                    self.end_alarm(node).await;
-                    error.to_string()
-                }
-                Some(Err(error)) => error.to_string(),
-                None => "no response".to_owned(),
-            };
-            self.pause_owed(deadline, format!("{what}: {error}"))
-                .await?;
-        }
+        let attempt = || async {
+            let result = self.ask_gateway(node, self.patience(), &request).await;
+            if let Some(Err(GatewayError::Refused(Refusal::NoSpace))) = result {
+                self.end_alarm(node).await;
+            }
+            let result = result.ok_or_else(|| format!("{what}: no response"))?;
+            result.map_err(|error| format!("{what}: {error}"))
+        };
+        self.retry(self.deadline(), attempt).await
     }
 
     /// Returns a key that a data shard has after the split.

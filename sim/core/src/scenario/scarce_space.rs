@@ -97,9 +97,8 @@ impl World {
         node: NodeId,
         shards: BTreeSet<ShardId>,
     ) -> Result<bool, Violation> {
-        let deadline = self.deadline();
-        loop {
-            let put = |shard: &ShardId| Op::put(self.key_in(*shard), "without space".into());
+        let put = |shard: &ShardId| Op::put(self.key_in(*shard), "without space".into());
+        let attempt = || async {
             let txn = Txn {
                 success: shards.iter().map(put).collect(),
                 ..Txn::default()
@@ -108,15 +107,15 @@ impl World {
                 gateway.transact(txn, &context).await
             };
             match self.ask_gateway(node, self.patience(), write).await {
-                Some(Ok(_)) => return Ok(true),
+                Some(Ok(_)) => Ok(true),
                 Some(Err(GatewayError::NoSpace | GatewayError::Refused(Refusal::NoSpace))) => {
-                    return Ok(false);
+                    Ok(false)
                 }
-                _ => {
-                    let what = format!("while disks are nearly full, {node} does not answer a put");
-                    self.pause_owed(deadline, what).await?;
-                }
+                _ => Err(format!(
+                    "while disks are nearly full, {node} does not answer a put"
+                )),
             }
-        }
+        };
+        self.retry(self.deadline(), attempt).await
     }
 }

@@ -43,6 +43,20 @@ impl World {
         self.pause_until(deadline, || self.stuck(what)).await
     }
 
+    /// Repeats an attempt until it succeeds. Its last error is the complaint at the deadline.
+    pub(super) async fn retry<T, F: Future<Output = Result<T, String>>>(
+        &self,
+        deadline: u64,
+        mut attempt: impl FnMut() -> F,
+    ) -> Result<T, Violation> {
+        loop {
+            match attempt().await {
+                Ok(result) => return Ok(result),
+                Err(what) => self.pause_owed(deadline, what).await?,
+            }
+        }
+    }
+
     /// Returns the violation of a healed cluster that makes no progress, with the status of its replicas.
     pub(super) fn stuck(&self, what: impl Display) -> Violation {
         let status = self.status_line() + &self.describe_set();

@@ -111,11 +111,10 @@ impl World {
 
     /// Waits until each node has an answer from the leader of the system group.
     async fn await_reads(&self, nodes: &[NodeId]) -> OracleResult {
-        let deadline = self.deadline();
+        let list = |gateway: Gateway, context| async move { gateway.lease_ids(&context).await };
         for node in nodes {
-            while self.leases(*node).await.is_none() {
-                (self.pause_owed(deadline, format!("{node} lists no leases"))).await?;
-            }
+            self.retry_request(*node, &format!("{node} lists no leases"), list)
+                .await?;
         }
         Ok(())
     }
@@ -138,16 +137,13 @@ impl World {
 
     /// Repeats the operator's command until `node` accepts it, and returns the new revision.
     async fn reconcile(&self, node: NodeId) -> Result<Revision, Violation> {
-        let deadline = self.deadline();
-        loop {
-            let reconcile =
-                |gateway: Gateway, context| async move { gateway.reconcile(&context).await };
-            if let Some(Ok(revision)) = self.ask(node, reconcile).await {
-                self.saw("an operator reconciled the shards");
-                return Ok(revision);
-            }
-            (self.pause_owed(deadline, "the shards cannot be reconciled")).await?;
-        }
+        let reconcile =
+            |gateway: Gateway, context| async move { gateway.reconcile(&context).await };
+        let revision = self
+            .retry_request(node, "the shards cannot be reconciled", reconcile)
+            .await?;
+        self.saw("an operator reconciled the shards");
+        Ok(revision)
     }
 
     /// Checks all nodes after a reconciliation at `revision`.

@@ -5,10 +5,12 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use sisyphus::{gateway::SHARD, types::NodeId};
+use sisyphus::{
+    gateway::{Gateway, SHARD},
+    types::NodeId,
+};
 use tokio::time::sleep;
 
-use super::REQUEST_TIMEOUT;
 use crate::{
     draw::{Stream, draw},
     oracle::{OracleResult, Violation},
@@ -111,17 +113,11 @@ impl World {
 
     /// Ends the alarm, and repeats that until `node` has applied it. An alarm on that node is then a new one.
     pub(super) async fn end_corruption_alarm(&self, node: NodeId) -> OracleResult {
-        let deadline = self.deadline();
-        loop {
-            let ended = self.ask_gateway(node, REQUEST_TIMEOUT, |gateway, context| async move {
-                let ended = gateway.change_corruption_alarm(WHOLE_CLUSTER, false, &context);
-                ended.await.is_ok()
-            });
-            if ended.await == Some(true) {
-                return Ok(());
-            }
-            self.pause_owed(deadline, "the alarm cannot be ended")
-                .await?;
-        }
+        let end = |gateway: Gateway, context| async move {
+            let ended = gateway.change_corruption_alarm(WHOLE_CLUSTER, false, &context);
+            ended.await.map(drop)
+        };
+        self.retry_request(node, "the alarm cannot be ended", end)
+            .await
     }
 }

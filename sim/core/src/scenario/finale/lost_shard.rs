@@ -158,65 +158,42 @@ impl World {
         Ok(summary.keys)
     }
 
-    async fn insist_on_put(&self, node: NodeId, key: &Bytes) -> OracleResult {
-        let deadline = self.deadline();
-        while !self.put_own_name(node, key.clone()).await {
-            self.pause_owed(deadline, format!("{node} takes no write"))
-                .await?;
-        }
-        Ok(())
-    }
-
     /// Limits the voters of the system group through `node`, until they are as wanted there.
     async fn await_voters(
         &self,
         node: NodeId,
         are_wanted: impl Fn(&BTreeSet<NodeId>) -> bool,
     ) -> OracleResult {
-        let deadline = self.deadline();
-        loop {
-            let limit = |gateway: Gateway, context| async move {
-                gateway
-                    .place(PlacementCommand::SystemVoters(VOTERS as u32), &context)
-                    .await?;
-                let placement = gateway.placement().expect("it has accepted the command");
-                Ok::<_, GatewayError>(&placement.membership().voters - placement.standbys())
-            };
-            if self
-                .ask(node, limit)
-                .await
-                .is_some_and(|it| it.is_ok_and(|it| are_wanted(&it)))
-            {
-                return Ok(());
-            }
-            self.pause_owed(deadline, format!("{SHARD} does not change its voters"))
+        let limit = |gateway: Gateway, context| async move {
+            gateway
+                .place(PlacementCommand::SystemVoters(VOTERS as u32), &context)
                 .await?;
-        }
+            let placement = gateway.placement().expect("it has accepted the command");
+            Ok::<_, GatewayError>(&placement.membership().voters - placement.standbys())
+        };
+        let attempt = || async {
+            match self.ask(node, limit).await {
+                Some(Ok(voters)) if are_wanted(&voters) => Ok(()),
+                _ => Err(format!("{SHARD} does not change its voters")),
+            }
+        };
+        self.retry(self.deadline(), attempt).await
     }
 
     /// Repeats the operator's command until `node` accepts it, and returns the new revision.
     async fn recover_shard(&self, node: NodeId, shard: ShardId) -> Result<Revision, Violation> {
-        let deadline = self.deadline();
-        loop {
-            let recover = move |gateway: Gateway, context| async move {
-                let result = gateway.recover_shard(shard, None, true, &context).await;
-                // The reply to an earlier attempt may have been lost.
-                let epoch = gateway.placement().and_then(|it| it.shard(shard).epoch);
-                result
-                    .map(|it| it.continues_at)
-                    .or_else(|error| epoch.map(|it| Some(it.revision)).ok_or(error))
-            };
-            let error = match self.ask(node, recover).await {
-                Some(Ok(Some(revision))) => {
-                    self.saw("an operator recovered a shard from a survivor");
-                    return Ok(revision);
-                }
-                Some(Err(error)) => error.to_string(),
-                _ => "no response".to_owned(),
-            };
-            self.pause_owed(deadline, format!("{shard} cannot be recovered: {error}"))
-                .await?;
-        }
+        let recover = move |gateway: Gateway, context| async move {
+            let result = gateway.recover_shard(shard, None, true, &context).await;
+            // The reply to an earlier attempt may have been lost.
+            let epoch = gateway.placement().and_then(|it| it.shard(shard).epoch);
+            result
+                .map(|it| it.continues_at)
+                .or_else(|error| epoch.map(|it| Some(it.revision)).ok_or(error))
+        };
+        let what = format!("{shard} cannot be recovered");
+        let revision = self.retry_request(node, &what, recover).await?;
+        self.saw("an operator recovered a shard from a survivor");
+        revision.ok_or_else(|| self.stuck(format!("{what}: the answer has no revision")))
     }
 
     /// Checks that each of these nodes finds a key as often as expected, or else as the first of them.

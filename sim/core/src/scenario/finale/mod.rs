@@ -15,7 +15,7 @@ use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use sisyphus::{
-    gateway::SHARD,
+    gateway::{Gateway, GatewayError, RequestContext, SHARD},
     machine::{Op, Txn},
     types::NodeId,
 };
@@ -88,6 +88,25 @@ impl World {
         }
     }
 
+    /// Repeats a request at the gateway of `node` until it is executed. `what` is the complaint otherwise.
+    async fn retry_request<T: Send + 'static, F>(
+        &self,
+        node: NodeId,
+        what: &str,
+        request: impl Fn(Gateway, RequestContext) -> F,
+    ) -> Result<T, Violation>
+    where
+        F: Future<Output = Result<T, GatewayError>> + Send + 'static,
+    {
+        let attempt = || async {
+            match self.ask(node, &request).await {
+                Some(result) => result.map_err(|error| format!("{what}: {error}")),
+                None => Err(format!("{what}: no response")),
+            }
+        };
+        self.retry(self.deadline(), attempt).await
+    }
+
     /// Writes a key through `node`, with itself as its value. Returns true if that is acknowledged.
     async fn put_own_name(&self, node: NodeId, key: Bytes) -> bool {
         let put = Txn::of(Op::put(key.clone(), key));
@@ -97,14 +116,20 @@ impl World {
         written.await == Some(true)
     }
 
+    /// Does the same until it is acknowledged.
+    async fn insist_on_put(&self, node: NodeId, key: &Bytes) -> OracleResult {
+        let put = |gateway: Gateway, context| {
+            let put = Txn::of(Op::put(key.clone(), key.clone()));
+            async move { gateway.transact(put, &context).await.map(drop) }
+        };
+        self.retry_request(node, &format!("{node} takes no write"), put)
+            .await
+    }
+
     /// Waits until each of these nodes has taken a write.
     pub(super) async fn await_writes(&self, nodes: &[NodeId]) -> OracleResult {
-        let deadline = self.deadline();
         for node in nodes {
-            while !self.put_own_name(*node, "%finale".into()).await {
-                let what = format!("{node} takes no write after its restart");
-                self.pause_owed(deadline, what).await?;
-            }
+            self.insist_on_put(*node, &"%finale".into()).await?;
         }
         Ok(())
     }
