@@ -4,7 +4,7 @@ use std::{
     collections::BTreeSet,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
@@ -23,7 +23,7 @@ use crate::{
     },
     raft::RoleName,
     rpc::{LeaderRequest, LeaderResult},
-    types::{LogPosition, NodeId, ShardId},
+    types::{LogPosition, NodeId, Revision, ShardId},
 };
 
 /// The connections from a node to the tasks of a replica.
@@ -43,6 +43,8 @@ pub(crate) struct Shard {
     pub has_caught_up: AtomicBool,
     /// The greatest revision in any reply. A client that has seen it expects to see it again on this node.
     pub replied: AtomicU64,
+    /// The revision that the system group had reached on this node when a repair began; else 0.
+    pub former_revision: Revision,
 }
 
 /// The way to a node's replica of the system group, which a repair replaces. Whatever is derived from its state belongs to one
@@ -78,6 +80,14 @@ impl SystemLink {
 }
 
 impl Shard {
+    /// Returns the revision of the state. Until that has caught up after a repair, it is at least the one before, so that
+    /// the header of a response does not go back.
+    pub fn reached(&self) -> Revision {
+        match self.has_caught_up.load(Ordering::Acquire) {
+            true => self.reader.revision(),
+            false => self.reader.revision().max(self.former_revision),
+        }
+    }
     /// Has the leader execute a request. Waits for a leader until `expires_us` by this node's clock.
     pub async fn ask_leader(
         &self,
@@ -164,7 +174,7 @@ impl Shard {
                 _ => Default::default(),
             },
             raft: self.board.read(),
-            revision: self.reader.revision(),
+            revision: self.reached(),
             compacted: self.reader.compacted(),
             low_on_space: self.low_on_space.borrow().clone(),
             alarms: self.reader.settings().alarms.clone(),

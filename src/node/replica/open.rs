@@ -114,6 +114,8 @@ impl Pipeline {
             clock: node.clock.clone(),
             has_caught_up: false.into(),
             replied: 0.into(),
+            former_revision: (former.as_ref().filter(|_| id == SYSTEM))
+                .map_or(0, |it| it.reached()),
         });
         match former {
             Some(system) if id == SYSTEM => handle.reader.inherit_shards(&system.reader),
