@@ -43,14 +43,15 @@ impl Gateway {
             return Err(GatewayError::Unavailable("there is no leader".into()));
         }
         self.linearizable_reader(&context).await?;
-        let (reader, all) = (self.host.stale(SHARD)?, KeyRange::all());
+        let (reader, all) = (self.local_reader()?, KeyRange::all());
         loop {
             let snapshot = timeout(NODE_TIMEOUT, self.host.snapshot(SHARD)).await;
             let whole = reader.with_all_keys(snapshot.unwrap_or_else(|_| Err(busy()))?);
             match (self.await_shards(&reader, &all, &context, Box::pin(whole))).await? {
-                Some(snapshot) => return Ok(snapshot),
+                // After a repair the snapshot may be that of an empty replica.
+                Some(snapshot) if !reader.is_gone() => return Ok(snapshot),
                 None if self.pause(&context).await => {}
-                None => return Err(busy().into()),
+                _ => return Err(busy().into()),
             }
         }
     }

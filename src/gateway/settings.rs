@@ -60,21 +60,15 @@ impl Gateway {
     /// Errors: the caller is not an administrator, as far as this node knows, or the node has not caught up since its
     /// start.
     pub fn check_root(&self, context: &RequestContext) -> Result<(), RequestError> {
-        let checked = self
-            .local_reader()?
-            .settings()
-            .auth
-            .check_root(&context.caller);
+        let settings = self.local_reader()?.settings();
+        let checked = settings.auth.check_root(&context.caller);
         checked.map_err(|error| self.refused(error.into(), &context.caller))
     }
 
     /// Errors: the caller has not authenticated although it must, as far as this node knows.
     pub fn check_user(&self, context: &RequestContext) -> Result<(), RequestError> {
-        let checked = self
-            .local_reader()?
-            .settings()
-            .auth
-            .check_user(&context.caller);
+        let settings = self.local_reader()?.settings();
+        let checked = settings.auth.check_user(&context.caller);
         checked.map_err(|error| self.refused(error.into(), &context.caller))
     }
 

@@ -75,12 +75,9 @@ impl LogArchiver {
     pub async fn run(self) {
         let segments = rare::bound("segments per backup", SEGMENTS_PER_BACKUP_MIN, 1) as u64;
         let pause_ms = (self.backups.schedule.every_ms / segments).clamp(50, SEGMENT_MS_MAX);
-        let mut open = None;
+        let (pause, mut open) = (Duration::from_millis(pause_ms), None);
         loop {
-            self.backups
-                .clock
-                .sleep(Duration::from_millis(pause_ms))
-                .await;
+            self.backups.clock.sleep(pause).await;
             if !self.leads() {
                 // Others may continue meanwhile.
                 open = None;

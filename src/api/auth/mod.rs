@@ -167,7 +167,7 @@ impl Authenticator {
         user: &AuthenticatedUser,
         context: &RequestContext,
     ) -> Result<String, RequestError> {
-        let mut settings = self.gateway.settings();
+        let mut settings = self.gateway.recent_settings(context).await?;
         if settings.auth.secret().is_empty() {
             // The users were imported or restored.
             let context = context.clone().for_caller(Caller::Cluster);

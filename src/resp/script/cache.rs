@@ -109,11 +109,8 @@ impl RespServer {
             }
             ("flush", _) => Err(error("SCRIPT FLUSH only support SYNC|ASYNC option")),
             ("kill", []) => {
-                let is_administrator = self
-                    .gateway
-                    .settings()
-                    .auth
-                    .is_unrestricted(&context.caller);
+                let settings = self.gateway.recent_settings(context).await?;
+                let is_administrator = settings.auth.is_unrestricted(&context.caller);
                 let owner = (!is_administrator).then(|| context.caller.name());
                 match self.threads.kill(owner) {
                     0 => Err(coded("NOTBUSY No scripts in execution right now.")),
