@@ -66,7 +66,8 @@ impl ClusterView {
     pub(super) fn has_other_log(&self, hello: &Hello, stated: StatedIds) -> bool {
         let is_unknown =
             stated.receiver_dir.is_none() && self.data_dirs(hello.from).next().is_none();
-        let is_listed = self.agreed.get(hello.from).is_some();
+        let is_listed =
+            self.agreed.get(hello.from).is_some() || self.pending.get(hello.from).is_some();
         is_listed && is_unknown && stated.is_published && self.is_published()
     }
 
