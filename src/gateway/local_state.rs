@@ -59,7 +59,7 @@ impl Gateway {
         Err(RequestError::Unavailable(reason.to_owned()))
     }
 
-    fn lacks_state(&self) -> bool {
+    pub(super) fn lacks_state(&self) -> bool {
         let raft = self.host.standing(SHARD);
         raft.is_some_and(|raft| raft.lacks_state)
     }

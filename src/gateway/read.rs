@@ -297,11 +297,13 @@ impl Gateway {
         )))
     }
 
-    /// Returns the error of a read whose state has not come in time: for this reason, unless the node's disk is to blame.
+    /// Returns the error of a read whose state has not come in time: for this reason, unless a repair or the disk is to blame.
     fn late_read(&self, reason: String) -> RequestError {
-        RequestError::Unavailable(match self.has_stalled_behind_leader() {
-            true => "the disk of this node is full, or does not respond: ask another node".into(),
-            false => reason,
-        })
+        let stalled = "the disk of this node is full, or does not respond: ask another node";
+        match self.local_reader() {
+            Err(replaced) if self.lacks_state() => replaced,
+            _ if self.has_stalled_behind_leader() => RequestError::Unavailable(stalled.into()),
+            _ => RequestError::Unavailable(reason),
+        }
     }
 }

@@ -51,10 +51,8 @@ impl Gateway {
     /// Returns the members whose state was replaced because it was wrong, until an operator ends the alarm. 0 stands for
     /// replicas that differ without a majority.
     pub fn corruption_alarms(&self) -> BTreeSet<NodeId> {
-        let reader = self.host.stale(SHARD);
-        reader
-            .map(|reader| reader.corruption_alarms())
-            .unwrap_or_default()
+        let alarms = self.host.stale(SHARD).map(|it| it.corruption_alarms());
+        alarms.unwrap_or_default()
     }
 
     /// Errors: the caller is not an administrator, as far as this node knows, or the node has not caught up since its
