@@ -14,8 +14,10 @@ fn a_plan_survives_json_and_depends_on_its_seed_alone() {
 fn generated_plans_include_runs_without_faults_and_every_kind_of_fault_and_event() {
     let plans: Vec<Plan> = (0..2_000).map(Plan::draw).collect();
     let count = |holds: fn(&Plan) -> bool| plans.iter().filter(|plan| holds(plan)).count();
-    // The split and the steps of an operator count as faults.
-    let quiet = count(|plan| plan.shards == 1 && plan.faults.is_empty());
+    // The split and the steps of an operator count as faults, except for the addition of a learner.
+    let quiet = count(|plan| {
+        plan.shards == 1 && plan.faults.iter().all(|it| it.what == FaultKind::Learner)
+    });
     assert!((150..300).contains(&quiet), "{quiet} without faults");
     let sharded = count(|plan| plan.shards > 1);
     assert!((600..740).contains(&sharded), "{sharded} with shards");
