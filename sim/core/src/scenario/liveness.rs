@@ -108,7 +108,10 @@ impl World {
         self.check_history(&last)?;
         let alarms = self.corruption_alarms();
         counted(self.audit().await)?;
-        match self.plan.finale {
+        // The finales count every node as a voter.
+        let voters = self.agreed_roster().membership.voters;
+        let do_all_vote = self.node_ids().iter().all(|node| voters.contains(node));
+        match self.plan.finale.filter(|_| do_all_vote) {
             Some(finale) => Box::pin(self.run_finale(finale)).await,
             None => Box::pin(self.check_restart(alarms)).await,
         }

@@ -45,7 +45,5 @@ pub(super) fn add_learner(plan: &mut Plan, rng: &mut Rng) {
     {
         let ms = rng.below(plan.safety_ms / 2);
         plan.add_fault(Trigger::At { ms }, FaultKind::Learner, Until::Healed);
-        // The finales count every node as a voter.
-        plan.finale = None;
     }
 }
