@@ -23,6 +23,9 @@ const DISASTERS: f64 = 0.5;
 /// The share of runs with a replica whose state diverges.
 const DIVERGENCE: f64 = 0.04;
 
+/// The same among the runs with shards. Only there does a node replace shard 0 while it runs.
+const DIVERGENCE_WITH_SHARDS: f64 = 0.2;
+
 /// The sources of restores; the more varied ones twice.
 const SOURCES: [RestoreSource; 12] = [
     RestoreSource::Backup,
@@ -53,7 +56,10 @@ pub(super) fn add_disasters(plan: &mut Plan, mut rng: Rng) {
     } else {
         BACKUPS
     });
-    let diverges = rng.chance(DIVERGENCE);
+    let diverges = rng.chance(match plan.shards {
+        1 => DIVERGENCE,
+        _ => DIVERGENCE_WITH_SHARDS,
+    });
     // The tools of an operator know no newer cluster version.
     if plan.beyond || plan.upgrade_ms.is_some() {
         return;
