@@ -115,6 +115,7 @@ impl DisasterOracles for OracleSet {
 
     fn diverged(&mut self) {
         self.state_machine_safety.ignore_hashes();
+        self.lineage.is_falsified = true;
     }
 
     fn quarantined(&mut self, node: NodeId) {

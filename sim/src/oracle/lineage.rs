@@ -15,6 +15,8 @@ use super::EventOracle;
 #[derive(Debug, Default)]
 pub(super) struct Lineage {
     hashes: BTreeMap<(ShardId, LogPosition), (u64, NodeId)>,
+    /// True once a fault has falsified a hash, which then names no history.
+    pub is_falsified: bool,
 }
 
 impl EventOracle for Lineage {
@@ -23,7 +25,7 @@ impl EventOracle for Lineage {
             return Ok(());
         };
         let (first, other) = *self.hashes.entry((shard, at)).or_insert((hash, node));
-        if first == hash {
+        if first == hash || self.is_falsified {
             return Ok(());
         }
         let what = format!("{node} and {other} have applied different histories that end at {at}");

@@ -69,7 +69,7 @@ pub struct OracleSet {
     quorum_durability: QuorumDurability,
     persist_before_reply: PersistBeforeReply,
     election_rules: ElectionRules,
-    lineage: Lineage,
+    pub(super) lineage: Lineage,
     shard_members: ShardMembers,
     progress: ClusterProgress,
     /// The node of each call.
