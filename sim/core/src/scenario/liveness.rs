@@ -132,7 +132,7 @@ impl World {
     }
 
     /// Checks a cluster that may have lost writes. Every value must have been written at some time. If its disks work, each voter must
-    /// take a write.
+    /// take a write. One whose first start the others have forgotten belongs to another cluster, and needs an operator.
     async fn check_beyond(self: &Arc<Self>) -> OracleResult {
         let is_whole = |node: &NodeId| self.drive(*node).damaged().is_empty();
         let is_owed = || {
@@ -145,7 +145,12 @@ impl World {
             // The history that survives may lack a learner.
             if is_owed() && voters.contains(&self.node_in_slot(slot)) {
                 let verdict = self.write_on(slot, deadline).await;
-                verdict.or_else(|violation| if is_owed() { Err(violation) } else { Ok(()) })?;
+                let node = self.node_in_slot(slot);
+                let is_forgotten =
+                    self.knows_directory(node, node) && !self.is_known_everywhere(node);
+                if is_owed() && !is_forgotten {
+                    verdict?;
+                }
             }
         }
         for number in 0..self.plan.workload.keys {

@@ -103,13 +103,13 @@ impl World {
     }
 
     /// Returns whether every other node runs and knows the id of the data directory of `node`.
-    pub(in crate::world) fn is_known_everywhere(&self, node: NodeId) -> bool {
+    pub(crate) fn is_known_everywhere(&self, node: NodeId) -> bool {
         let mut others = self.node_ids().into_iter().filter(|other| *other != node);
         self.is_present(node) && others.all(|other| self.knows_directory(other, node))
     }
 
     /// Returns whether `observer` runs and knows the id of the data directory of `node`.
-    pub(in crate::world) fn knows_directory(&self, observer: NodeId, node: NodeId) -> bool {
+    pub(crate) fn knows_directory(&self, observer: NodeId, node: NodeId) -> bool {
         let knows = |roster: Roster| {
             roster
                 .members
