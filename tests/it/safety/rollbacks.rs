@@ -5,6 +5,7 @@
 use std::fs;
 
 use serde_json::{Value, json};
+use sisyphus::env::Clock;
 
 use super::{Caller, b64, copy, eventually, identity::damage_log, sicli, value_at};
 use crate::support::{Cluster, introduced};
@@ -58,9 +59,12 @@ async fn the_later_history_wins_in_all_shards_and_no_read_sees_the_other() {
         (0..3).for_each(|at| cluster.kill(at));
         save(&cluster, 1);
         [0, 1].into_iter().for_each(|at| cluster.restart(at));
-        // Node 1 then has applied far more entries than the other history will have.
-        for _ in 0..50 {
+        // Node 1 then has applied far more entries than the other history will have. Its log records that only every 100 ms.
+        put(&cluster, 0, "lost").await;
+        let (clock, mut puts) = (Clock::system(), 1);
+        while puts < 50 || clock.now_us() < 500_000 {
             put(&cluster, 0, "lost").await;
+            puts += 1;
         }
         cluster.kill(0);
         roll_back(&mut cluster, 1);
