@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 use crate::{
     draw::{Stream, draw},
     oracle::Violation,
-    plan::{Plan, from_json, read_plan},
+    plan::{Plan, changed_meaning, from_json, read_plan},
     run::{run, run_twice},
     side_run::{SideOutcome, SidePlan},
     world::RunOutcome,
@@ -116,7 +116,14 @@ impl AnyPlan {
 
     /// Reads a saved plan of any kind. Errors: the path, and the defect.
     pub fn load(path: &Path) -> Result<AnyPlan, String> {
-        AnyPlan::parse(&read_plan(path)?).map_err(|error| format!("{}: {error}", path.display()))
+        AnyPlan::load_with_remark(path).map(|(plan, _)| plan)
+    }
+
+    /// Does the same, and returns what has changed in the meaning of a plan of an earlier version.
+    pub fn load_with_remark(path: &Path) -> Result<(AnyPlan, Option<&'static str>), String> {
+        let json = read_plan(path)?;
+        let plan = AnyPlan::parse(&json).map_err(|error| format!("{}: {error}", path.display()))?;
+        Ok((plan, changed_meaning(&json)))
     }
 
     /// Reads a plan of any kind from JSON. Errors: the defect.

@@ -190,14 +190,7 @@ impl Need {
         if self == Need::Nothing {
             return Ok(context);
         }
-        let mut caller = auth.caller(credentials, &context).await;
-        let is_unproven = credentials.token.is_some() && !matches!(caller, Ok(Caller::User(_)));
-        if is_unproven && !gateway.has_caught_up() {
-            // An old or empty state cannot judge a token.
-            gateway.await_local_state(&context).await?;
-            caller = auth.caller(credentials, &context).await;
-        }
-        let caller = caller.map_err(|error| RequestError::Refused(error.into()))?;
+        let caller = auth.current_caller(credentials, &context).await?;
         let context = context.for_caller(caller);
         self.check(gateway, &context).await?;
         Ok(context)

@@ -10,7 +10,7 @@ use super::{
     BackupError, BackupStore,
     names::{claim_name, is_own_file, name_at},
 };
-use crate::env::machine_rng;
+use crate::env::{machine_rng, rare};
 
 /// The number of folders that a writer tries.
 const ATTEMPTS_MAX: usize = 16;
@@ -24,7 +24,7 @@ impl BackupStore {
     pub(super) async fn claim(&self, mut time_ms: u64) -> Result<(u64, String), BackupError> {
         let mut rng = machine_rng();
         let claim = claim_name(rng.next_u64());
-        for _ in 0..ATTEMPTS_MAX {
+        for _ in 0..rare::bound("the folders that a backup tries", ATTEMPTS_MAX, 2) {
             let folder = name_at(time_ms);
             self.put(&folder, &claim, Bytes::new()).await?;
             let is_other = |file: &String| *file != claim && is_own_file(file);

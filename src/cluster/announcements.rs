@@ -3,13 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Member;
-use crate::types::{Endpoint, NodeId};
+use crate::{
+    env::rare,
+    types::{Endpoint, NodeId},
+};
 
 /// Maximum number of stored announcements: several times what the streams of the largest cluster need.
 const ANNOUNCEMENTS_MAX: usize = 128;
 
 /// Maximum number of announced URLs of one peer that are tried.
 const URLS_MAX: usize = 3;
+
+/// Returns [`ANNOUNCEMENTS_MAX`], or less in a simulation.
+fn capacity() -> usize {
+    rare::bound("the stored announcements", ANNOUNCEMENTS_MAX, 16)
+}
 
 /// The URL that each accepted stream has announced for its sender. An announcement lasts as long as its stream, so
 /// that a false one is forgotten when its sender has gone.
@@ -40,7 +48,7 @@ impl Announcements {
     pub(super) fn add(&mut self, peer: NodeId, url: Option<Endpoint>) -> u64 {
         self.last += 1;
         if let Some(url) = url {
-            if self.by_stream.len() == ANNOUNCEMENTS_MAX {
+            if self.by_stream.len() == capacity() {
                 self.by_stream.pop_first();
             }
             self.by_stream.insert(self.last, (peer, url));
@@ -50,7 +58,7 @@ impl Announcements {
 
     /// Returns true if the announcement of `stream` had to make room, and there is room again.
     pub(super) fn can_restore(&self, stream: u64) -> bool {
-        self.by_stream.len() < ANNOUNCEMENTS_MAX && !self.by_stream.contains_key(&stream)
+        self.by_stream.len() < capacity() && !self.by_stream.contains_key(&stream)
     }
 
     /// Records the URL of a stream once more.

@@ -8,6 +8,7 @@ use super::{
     Roster,
 };
 use crate::{
+    env::rare,
     raft::{Aim, MembershipChange},
     types::{Endpoint, Index, NodeId},
 };
@@ -203,7 +204,13 @@ fn promote(
     }
     let lag = leader.lag.get(&id).filter(|_| leader.active.contains(&id));
     let problem = match lag {
-        Some(lag) if *lag <= LAG_MAX => None,
+        Some(lag)
+            if *lag
+                <= rare::bound("the lag of a learner at its promotion", LAG_MAX as usize, 8)
+                    as Index =>
+        {
+            None
+        }
         Some(lag) => Some(format!("{id} lacks {lag} entries")),
         None => Some(format!("{id} does not replicate")),
     };

@@ -6,7 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Announcements, Member, Members};
-use crate::types::{Endpoint, NodeId};
+use crate::{
+    env::rare,
+    types::{Endpoint, NodeId},
+};
 
 /// Maximum number of peers in no list to which a node connects.
 const UNLISTED_MAX: usize = 16;
@@ -65,7 +68,9 @@ impl ClusterView {
         let mut ids: BTreeSet<NodeId> = self.all().map(|member| member.id).collect();
         ids.extend(
             self.announced
-                .peers(UNLISTED_MAX, |id| self.is_unlisted(id)),
+                .peers(rare::bound("the unlisted peers", UNLISTED_MAX, 4), |id| {
+                    self.is_unlisted(id)
+                }),
         );
         ids.remove(&self.node);
         let peers = ids.into_iter().map(|id| (id, self.urls(id)));

@@ -13,6 +13,9 @@ use crate::{machine::Reader, node::RequestError};
 /// The timeout of one attempt to catch up.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The reason why a node under repair serves no read.
+pub(super) const REPLACED: &str = "the state of this node is being replaced: ask another node";
+
 impl Gateway {
     /// Returns true if this node is known to have had a current state since its start.
     pub fn has_caught_up(&self) -> bool {
@@ -51,7 +54,7 @@ impl Gateway {
             return Ok(reader);
         }
         let reason = match self.lacks_state() {
-            true => "the state of this node is being replaced: ask another node",
+            true => REPLACED,
             false => {
                 "this node has not caught up with a leader since its start: ask another node, or start a majority"
             }

@@ -8,6 +8,7 @@ use std::{pin::pin, time::Duration};
 use super::{
     Gateway, RequestContext, SHARD, WriteReply,
     admission::{page_bytes, results_bytes},
+    local_state::REPLACED,
     prefixes::KeyAccess,
     validate,
 };
@@ -117,7 +118,7 @@ impl Gateway {
 
     /// Returns the greatest revision in any reply.
     pub(super) fn last_replied(&self) -> Revision {
-        self.host.has_replied(0)
+        self.host.last_replied()
     }
 
     /// Records the revision of a reply.
@@ -300,10 +301,12 @@ impl Gateway {
     /// Returns the error of a read whose state has not come in time: for this reason, unless a repair or the disk is to blame.
     fn late_read(&self, reason: String) -> RequestError {
         let stalled = "the disk of this node is full, or does not respond: ask another node";
-        match self.local_reader() {
-            Err(replaced) if self.lacks_state() => replaced,
-            _ if self.has_stalled_behind_leader() => RequestError::Unavailable(stalled.into()),
-            _ => RequestError::Unavailable(reason),
-        }
+        RequestError::Unavailable(if self.lacks_state() {
+            REPLACED.into()
+        } else if self.has_stalled_behind_leader() {
+            stalled.into()
+        } else {
+            reason
+        })
     }
 }

@@ -106,7 +106,10 @@ impl Gateway {
         if context.caller != Caller::Anonymous && self.host.cluster_version(SHARD) < CALLERS_VERSION
         {
             // This node may be behind. Without its caller the command would be refused, and the session would keep that.
-            Box::pin(self.linearizable_reader(context)).await?;
+            let watched = self.watch_write(SHARD);
+            let read = Box::pin(self.linearizable_reader(context)).await;
+            watched.end_preparation(read.is_ok());
+            read?;
         }
         let version = self.host.cluster_version(SHARD);
         let caller = context.caller.clone().at_version(version);

@@ -10,6 +10,7 @@ use crate::{
     client::{Client, ClientError},
     cluster::{CERTIFICATE_REQUIRED, Members},
     config::{self, Config},
+    env::rare,
     proto::{
         etcdserverpb as pb,
         etcdserverpb::{Introduction, MemberAddRequest, MemberUpdateRequest},
@@ -44,7 +45,7 @@ pub(super) async fn join(
     };
     let mut client = dialer.client(addresses, REQUEST_TIMEOUT).map_err(failed)?;
     let mut last = String::new();
-    for _ in 0..ATTEMPTS_MAX {
+    for _ in 0..rare::bound("the attempts to join", ATTEMPTS_MAX as usize, 2) {
         match try_join(&mut client, config, own, &dialer.rng).await {
             Ok(Some(member)) => return Ok(member),
             // The members have changed: the next step follows at once.

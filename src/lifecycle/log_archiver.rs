@@ -75,7 +75,8 @@ impl LogArchiver {
     pub async fn run(self) {
         let segments = rare::bound("segments per backup", SEGMENTS_PER_BACKUP_MIN, 1) as u64;
         let pause_ms = (self.backups.schedule.every_ms / segments).clamp(50, SEGMENT_MS_MAX);
-        let (pause, mut open) = (Duration::from_millis(pause_ms), None);
+        let pause = Duration::from_millis(pause_ms);
+        let mut open = None;
         loop {
             self.backups.clock.sleep(pause).await;
             if !self.leads() {
@@ -102,7 +103,8 @@ impl LogArchiver {
     async fn step(&self, open: &mut Option<OpenLog>) -> Result<(), BackupError> {
         // The only member that a backup names may be removed while this step waits.
         let mut ids = self.member_ids();
-        let (store, manifests) = (&self.backups.store, &self.backups.manifests);
+        let store = &self.backups.store;
+        let manifests = &self.backups.manifests;
         let catalog = BackupCatalog::read_cached(store, manifests).await?;
         let end = self.step_end().await;
         ids.extend(self.member_ids());
@@ -195,7 +197,8 @@ impl LogArchiver {
 
     /// Adds entries to a log, at least up to `end`, and marks it. Returns false if the log of this node does not reach back.
     async fn archive(&self, log: &mut OpenLog, end: StepEnd) -> Result<bool, BackupError> {
-        let (gateway, store) = (&self.backups.gateway, &self.backups.store);
+        let gateway = &self.backups.gateway;
+        let store = &self.backups.store;
         if log.mark.at.index > end.index {
             // Another node is further.
             return Ok(true);

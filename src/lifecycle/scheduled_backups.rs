@@ -142,7 +142,14 @@ impl ScheduledBackups {
         };
         let (leader, membership) = (shard.raft.leader, &shard.roster.membership);
         let due_ms = match leader == Some(status.node) && self.is_log_cut.load(Ordering::Relaxed) {
-            true => Some(every_ms / BACKUPS_PER_INTERVAL_MAX),
+            true => Some(
+                every_ms
+                    / rare::bound(
+                        "the backups of an interval",
+                        BACKUPS_PER_INTERVAL_MAX as usize,
+                        2,
+                    ) as u64,
+            ),
             false => turn_ms(leader, membership, status.node, every_ms),
         };
         if due_ms.is_none_or(|due_ms| age_ms < due_ms) {

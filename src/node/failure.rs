@@ -1,9 +1,15 @@
 //! The end of a node's service: a disk that failed, state that cannot be understood, or a cluster that is
 //! newer than the node's software.
 
+use std::{fmt::Display, sync::Arc};
+
 use thiserror::Error;
 
-use crate::{env::task::watch, node::RequestError, types::ShardId};
+use crate::{
+    env::{DiskError, task::watch},
+    node::RequestError,
+    types::ShardId,
+};
 
 /// The failure of a node, which all its stages can report. The first reason is kept.
 #[derive(Clone, Debug)]
@@ -19,6 +25,8 @@ pub struct FailureReason {
     pub cause: FailureCause,
     /// The explanation for an operator.
     pub text: String,
+    /// The error of the storage behind it, if there is one.
+    pub origin: Option<Arc<dyn std::error::Error + Send + Sync>>,
 }
 
 /// The kinds of failures.
@@ -50,7 +58,42 @@ enum Remedy {
 impl FailureCause {
     /// Returns a reason of this kind.
     pub fn because(self, text: String) -> FailureReason {
-        FailureReason { cause: self, text }
+        FailureReason {
+            cause: self,
+            text,
+            origin: None,
+        }
+    }
+}
+
+impl FailureReason {
+    /// Returns the reason that an error of the storage is.
+    pub(super) fn of(error: impl std::error::Error + Send + Sync + 'static) -> Self {
+        FailureReason::of_shared(Arc::new(error))
+    }
+
+    /// Does the same for an error of any type.
+    pub(super) fn of_shared(error: Arc<dyn std::error::Error + Send + Sync>) -> Self {
+        FailureReason {
+            cause: FailureCause::Other,
+            text: error.to_string(),
+            origin: Some(error),
+        }
+    }
+
+    /// Returns the reason with words before its text.
+    pub(super) fn after(self, words: impl Display) -> Self {
+        let text = format!("{words}: {}", self.text);
+        FailureReason { text, ..self }
+    }
+
+    /// Returns the reason of a node that could not record this one on its disk.
+    pub(super) fn unrecorded(self, error: DiskError) -> Self {
+        FailureReason {
+            text: format!("{}; {error}", self.text),
+            origin: Some(Arc::new(error)),
+            ..self
+        }
     }
 }
 

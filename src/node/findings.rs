@@ -11,7 +11,10 @@ use crate::{
     cluster::Reason,
     env::task::Notify,
     machine::{MachineError, Reader, ShardSet},
-    node::shard::{SYSTEM, data_shards, owner_of_file},
+    node::{
+        FailureReason,
+        shard::{SYSTEM, data_shards, owner_of_file},
+    },
     types::{NodeId, ShardId},
 };
 
@@ -40,7 +43,7 @@ pub(crate) struct Findings {
     /// The newest cluster version that the last process of each other member has reported; 0 for release 0.3, which reports none.
     pub versions: Mutex<BTreeMap<NodeId, u32>>,
     /// The errors of reads that name a damaged file, until its replica has taken note.
-    pub damaged: Mutex<BTreeMap<ShardId, String>>,
+    pub damaged: Mutex<BTreeMap<ShardId, FailureReason>>,
     /// True while the leader of the system group says that it does not hear this node.
     pub is_cut_off: AtomicBool,
 }
@@ -55,7 +58,9 @@ impl Findings {
     pub fn report_damage(&self, shard: ShardId, error: &MachineError) {
         // The reader of the system group also reads the files of data shards.
         let shard = owner_of_file(error).unwrap_or(shard);
-        self.damaged.lock().insert(shard, error.to_string());
+        self.damaged
+            .lock()
+            .insert(shard, FailureReason::of(error.clone()));
     }
 
     /// Forgets all about a replica that has stopped.

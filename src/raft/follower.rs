@@ -6,9 +6,6 @@ use super::shared::SharedState;
 use super::{Body, Entry, LogConflict, NotLeader, NoticeBody};
 use crate::types::{Index, LogPosition, NodeId};
 
-/// The largest number of reads that wait for the next request to the leader; further ones are reported as
-/// lost.
-const READS_MAX: usize = 16_384;
 /// The largest number of unanswered read-index requests; beyond it, the reads of the oldest are reported as
 /// lost.
 const READ_REQUESTS_MAX: usize = 4096;
@@ -113,7 +110,7 @@ impl Follower {
         if self.leader.is_none() {
             return Err(NotLeader);
         }
-        if self.reads.len() < READS_MAX {
+        if self.reads.len() < shared.reads_max {
             self.reads.push(id);
         } else {
             shared.out.reads_lost.push(id);
@@ -132,7 +129,7 @@ impl Follower {
         shared.send(leader, Body::ReadIndex { id: nonce });
         let reads = std::mem::take(&mut self.reads);
         self.read_requests.push_back(ReadRequest { nonce, reads });
-        if self.read_requests.len() > READ_REQUESTS_MAX {
+        if self.read_requests.len() > READ_REQUESTS_MAX.min(shared.reads_max) {
             let lost = self.read_requests.pop_front().map(|request| request.reads);
             shared.out.reads_lost.extend(lost.unwrap_or_default());
         }

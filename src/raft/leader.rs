@@ -243,7 +243,7 @@ impl Leader {
     /// Queues a read of this replica until leadership is confirmed.
     pub fn read(&mut self, shared: &mut SharedState, id: u64) {
         let at = shared.id();
-        if !self.reads.add(PendingRead { at, id }) {
+        if !self.reads.add(PendingRead { at, id }, shared.reads_max) {
             shared.out.reads_lost.push(id);
         }
     }
@@ -258,7 +258,8 @@ impl Leader {
             shared.send(from, Body::ReadIndexReply { id, index });
         } else {
             // If the queue is full the request counts as lost, and the follower's node retries.
-            self.reads.add(PendingRead { at: from, id });
+            self.reads
+                .add(PendingRead { at: from, id }, shared.reads_max);
         }
     }
 

@@ -260,6 +260,8 @@ pub use message::{Body, Entry, Message, Payload};
 #[doc(hidden)]
 pub use notice::{Loss, Notice, NoticeBody, ReplicaReport};
 #[doc(hidden)]
+pub use reads::READS_MAX;
+#[doc(hidden)]
 pub use ready::RecalledLog;
 pub use ready::{Base, Capacity, HardState, Persist, Ready, Restored};
 pub use replica::Raft;

@@ -12,8 +12,8 @@
 
 use crate::types::{Index, NodeId};
 
-/// The largest number of reads that wait at a leader.
-const READS_MAX: usize = 16_384;
+/// The largest number of reads that wait at a replica. Further ones are lost.
+pub const READS_MAX: usize = 16_384;
 
 /// The reads that wait until leadership is confirmed.
 #[derive(Debug, Default)]
@@ -39,9 +39,9 @@ struct ReadRound {
 }
 
 impl ReadQueue {
-    /// Queues a read. Returns `false` if the queue is full.
-    pub fn add(&mut self, read: PendingRead) -> bool {
-        let has_room = self.waiting.len() < READS_MAX;
+    /// Queues a read. Returns `false` if `reads_max` wait already.
+    pub fn add(&mut self, read: PendingRead, reads_max: usize) -> bool {
+        let has_room = self.waiting.len() < reads_max;
         if has_room {
             self.waiting.push(read);
         }

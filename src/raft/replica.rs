@@ -181,6 +181,12 @@ impl Raft {
         self.shared.keeps_voters = is_damaged;
     }
 
+    /// Lets fewer reads wait than [`READS_MAX`](super::READS_MAX).
+    #[doc(hidden)]
+    pub fn limit_reads(&mut self, reads_max: usize) {
+        self.shared.reads_max = reads_max;
+    }
+
     /// Begins a leadership transfer (thesis §3.10) to this voter, or to the most suitable one, and returns
     /// its id. Meanwhile commands are refused. They are accepted again if the successor has not started an
     /// election within an election timeout.

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use super::census::Census;
 use super::election_timeout::{ElectionTimeout, TICK_PARTS};
 use super::log::RaftLog;
 use super::persist::PersistedLog;
@@ -13,6 +12,7 @@ use super::{
     Base, Body, Entry, HardState, LogConflict, Loss, LossFinding, Membership, Message, Notice,
     PRIORITY_MAX, RaftConfig, Ready, Restored,
 };
+use super::{census::Census, reads::READS_MAX};
 use crate::rng::Rng;
 use crate::types::{Index, LogPosition, NodeId, Term};
 
@@ -29,6 +29,8 @@ pub(super) struct SharedState {
     pub disk: PersistedLog,
     /// The commit index. Everything up to it is in the log of every future leader.
     pub commit: Index,
+    /// The largest number of reads that wait, and of requests for their indexes.
+    pub reads_max: usize,
     /// The last index that was passed to the state machine.
     pub applying: Index,
     /// The last index that the state machine has applied.
@@ -105,6 +107,7 @@ impl SharedState {
             "index {applied} is applied but not in the log"
         );
         let mut shared = SharedState {
+            reads_max: READS_MAX,
             disk: PersistedLog::new(hard_state, &log),
             term: hard_state.term,
             vote: hard_state.vote,

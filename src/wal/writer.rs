@@ -11,7 +11,7 @@ use super::{
     segment_pool::{RetiredFiles, SegmentPool, SegmentPreparer, SegmentRemover, create_log_dir},
 };
 use crate::{
-    env::{Disk, DiskError, DiskResult},
+    env::{Disk, DiskError, DiskResult, rare},
     types::ShardId,
 };
 
@@ -292,7 +292,11 @@ impl Wal {
             self.written = self.current.end_position();
         }
         self.buffer.clear();
-        self.buffer.shrink_to(BUFFER_KEPT_BYTES_MAX);
+        self.buffer.shrink_to(rare::bound(
+            "the kept buffer of the log",
+            BUFFER_KEPT_BYTES_MAX,
+            64,
+        ));
         if self.current.end >= self.segment_bytes / READY_AT {
             self.next.request(self.segment().next());
         }

@@ -50,8 +50,13 @@ fn load_plans(seed_or_path: &str) -> Result<Vec<AnyPlan>, String> {
     if let Ok(seed) = seed_or_path.parse() {
         return Ok(AnyPlan::of_seed(seed));
     }
-    match AnyPlan::load(Path::new(seed_or_path)) {
-        Ok(plan) => Ok(vec![plan]),
+    match AnyPlan::load_with_remark(Path::new(seed_or_path)) {
+        Ok((plan, remark)) => {
+            if let Some(remark) = remark {
+                eprintln!("note: {remark}");
+            }
+            Ok(vec![plan])
+        }
         Err(error) if seed_or_path.ends_with(".json") => Err(error),
         Err(error) => Err(format!(
             "{error}\nexpected a seed or the path of a plan, such as target/sim/7/plan.json"

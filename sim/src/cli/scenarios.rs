@@ -57,7 +57,9 @@ impl Scenario {
             Scenario::Diverged => plan.finale == Some(Finale::Divergence),
             Scenario::Rot => matches!(plan.finale, Some(Finale::Rot(_))),
             Scenario::Disagreement => plan.finale == Some(Finale::Disagreement),
-            Scenario::Lasting => has_fault(|fault| fault.until == Until::Never),
+            Scenario::Lasting => {
+                has_fault(|fault| fault.until == Until::Never && !fault.when.is_late())
+            }
             Scenario::OneNode => has_fault(|fault| {
                 use FaultKind::*;
                 matches!(

@@ -52,6 +52,7 @@ pub(super) fn fault(what: &Value, who: &str) -> Option<String> {
         "rival-cluster" => {
             "new nodes bootstrap a second cluster that lists the founders".to_owned()
         }
+        "divided-founders" => "two further clusters of one name are founded".to_owned(),
         "kubectl" => step(&serde_json::from_value(what["step"].clone()).ok()?),
         _ => return None,
     })

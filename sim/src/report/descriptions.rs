@@ -76,7 +76,7 @@ pub(super) fn oracle(name: &str) -> OracleDescription {
         ),
         "PAN" => (
             "Availability of the process",
-            "No server panics, refuses to start or stops serving, unless an injected fault permits it.",
+            "No server panics, refuses to start or stops serving, unless its error blames what a fault has struck.",
             "the server's own assertions",
         ),
         "LIN" => (
@@ -244,6 +244,7 @@ pub(super) fn fault(what: &Value) -> (String, String) {
         }
         "disks" => format!("disk of {who}: {}", plain_text(&what["disk"])),
         "stuck" => format!("disk of {who}: operations do not return"),
+        "crowd" => format!("disk of {who}: other programs leave little space"),
         "grow" => "an operator adds a node".to_owned(),
         "shrink" => format!("an operator removes {who}"),
         "lead" => format!("an operator transfers leadership to {who}"),
@@ -251,9 +252,7 @@ pub(super) fn fault(what: &Value) -> (String, String) {
         "resign" => format!("{who}: an operator asks the node to transfer its leadership"),
         "replace" => format!("{who}: machine and disk are lost, a new node replaces it"),
         "wipe" => match what["directory"].as_str() {
-            None | Some("") => {
-                format!("{who}: restarts with an empty disk, if the cluster can replace it")
-            }
+            None | Some("") => format!("{who}: the disk is emptied"),
             Some(directory) => format!("{who}: restarts without its directory {directory}"),
         },
         "damage" => {
@@ -310,7 +309,7 @@ fn partition_name(cut: &Value) -> &'static str {
     match cut["shape"].as_str() {
         Some("mute") => "cannot send",
         Some("deaf") => "cannot receive",
-        Some("single") => "one link cut",
+        Some("single" | "one-way") => "one link cut",
         Some("bridge") => "bridge partition",
         Some("ring") => "ring partition",
         Some("flapping") => "flapping partition",
@@ -325,6 +324,7 @@ fn partition(cut: &Value) -> String {
         Some("mute") => format!("{side} receives messages, but its own messages are lost"),
         Some("deaf") => format!("{side} sends messages, but receives none"),
         Some("single") => format!("the link between {side} and the next node is cut"),
+        Some("one-way") => format!("the next node receives no messages from {side}"),
         Some("bridge") => format!("two halves are partitioned, only {side} reaches both"),
         Some("ring") => "each node reaches only its two neighbours".to_owned(),
         Some("flapping") => {

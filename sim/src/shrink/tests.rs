@@ -9,8 +9,7 @@ use super::*;
 use crate::{
     oracle::Violation,
     plan::{
-        ClientRole, Fault, FaultKind, FaultTarget, PartialOutage, ScheduledOp, Script, Trigger,
-        Until,
+        ClientRole, Fault, FaultKind, FaultTarget, Finale, ScheduledOp, Script, Trigger, Until,
     },
     world::{FaultStart, OperationStart},
 };
@@ -254,13 +253,13 @@ fn sampled_failures_are_shrunk_with_frequent_disk_examinations() {
     assert_eq!(left("LIN"), (false, 80), "LIN does not examine disks");
 }
 
-/// A plan with seven nodes and shards, clients of etcd's and Redis' API, an outage and idle hours.
+/// A plan with seven nodes and shards, clients of etcd's and Redis' API, a finale and idle hours.
 fn plan_with_everything() -> Plan {
     let mut plan = plan(6, 2, 10);
     plan.nodes = 7;
     plan.shards = 7;
     plan.zones = 3;
-    plan.outage = Some(PartialOutage::Link);
+    plan.finale = Some(Finale::LostShard);
     plan.idle_hours = 5;
     plan.api.roles = vec![ClientRole::Keys, ClientRole::Redis, ClientRole::Watcher];
     plan.api.operations = 10;
@@ -271,13 +270,13 @@ fn plan_with_everything() -> Plan {
 fn a_failure_that_needs_nothing_keeps_nothing() {
     let small = shrink_plan(&plan_with_everything(), 1, &|plan| outcome(plan, true)).plan;
     assert_eq!((small.nodes, small.shards, small.zones), (1, 1, 0));
-    assert_eq!((small.outage, small.idle_hours), (None, 0));
+    assert_eq!((small.finale, small.idle_hours), (None, 0));
     assert_eq!(parts(&small), (vec![], vec![]));
     assert!(small.api.roles.is_empty());
 }
 
 #[test]
-fn the_needed_shards_outage_role_and_request_remain() {
+fn the_needed_shards_finale_role_and_request_remain() {
     let runner = |plan: &Plan| {
         let is_needed = |(client, operation): &(u64, u64)| {
             plan.api.role(*client) == Some(ClientRole::Redis) && *operation == 7
@@ -285,12 +284,12 @@ fn the_needed_shards_outage_role_and_request_remain() {
         let has_request = parts(plan).1.iter().any(is_needed);
         outcome(
             plan,
-            has_request && plan.shards >= 3 && plan.outage.is_some(),
+            has_request && plan.shards >= 3 && plan.finale.is_some(),
         )
     };
     let small = shrink_plan(&plan_with_everything(), 1, &runner).plan;
     assert_eq!((small.shards, small.idle_hours), (3, 0));
-    assert_eq!(small.outage, Some(PartialOutage::Link));
+    assert_eq!(small.finale, Some(Finale::LostShard));
     assert_eq!(small.api.roles, [ClientRole::Redis]);
     assert_eq!(parts(&small).1, [(111, 7)]);
 }

@@ -80,7 +80,8 @@ fn fewer_nodes(fault: &Fault) -> Vec<Fault> {
 
 /// The start times of all faults and operations, in milliseconds.
 fn times(plan: &Plan) -> impl Iterator<Item = u64> + '_ {
-    let faults = plan.faults.iter().map(start_ms);
+    let timed = plan.faults.iter().filter(|fault| !fault.when.is_late());
+    let faults = timed.map(start_ms);
     let steps = plan.script.iter().flat_map(Script::steps);
     faults.chain(steps.map(|(_, step)| step.ms))
 }
@@ -90,6 +91,7 @@ pub(super) fn start_ms(fault: &Fault) -> u64 {
     match fault.when {
         Trigger::At { ms } => ms,
         Trigger::Event { from_ms, .. } | Trigger::State { from_ms, .. } => from_ms,
+        Trigger::Healing | Trigger::Settled => 0,
     }
 }
 
@@ -118,6 +120,7 @@ fn shifted(plan: &Plan, by_ms: u64) -> Plan {
             Trigger::Event { from_ms: time, .. } | Trigger::State { from_ms: time, .. } => {
                 *time = time.saturating_sub(by_ms);
             }
+            Trigger::Healing | Trigger::Settled => {}
         }
     }
     plan.script = plan.script.map(|script| {

@@ -91,6 +91,22 @@ impl Authenticator {
         }
     }
 
+    /// Does the same on a node that may be starting or under repair. Further errors: its state cannot judge the token.
+    #[doc(hidden)]
+    pub async fn current_caller(
+        &self,
+        credentials: &Credentials,
+        context: &RequestContext,
+    ) -> Result<Caller, RequestError> {
+        let mut caller = self.caller(credentials, context).await;
+        let is_unproven = credentials.token.is_some() && !matches!(caller, Ok(Caller::User(_)));
+        if is_unproven && !self.gateway.has_caught_up() {
+            self.gateway.await_local_state(context).await?;
+            caller = self.caller(credentials, context).await;
+        }
+        caller.map_err(|error| RequestError::Refused(error.into()))
+    }
+
     fn identify(&self, auth: &AuthStore, credentials: &Credentials) -> Result<Caller, AuthError> {
         // The state machine may know users by the time that it executes the request.
         let may_need_name = credentials.token.is_none()

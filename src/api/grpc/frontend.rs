@@ -22,7 +22,8 @@ use crate::{
     config::Limits,
     env::{rare, task::select},
     gateway::{Gateway, RequestContext, WriteReply},
-    machine::{AuthError, Caller},
+    machine::Caller,
+    node::RequestError,
     proto::etcdserverpb::ResponseHeader,
     types::{NodeId, Revision, Term, WriteIdentity},
 };
@@ -146,13 +147,13 @@ impl Frontend {
         }
     }
 
-    /// Creates the context of one message of a stream. Errors: the token of the stream is not valid any more.
+    /// Creates the context of one message of a stream. Errors: its token is not valid any more, or cannot be judged.
     pub(super) async fn message_context(
         &self,
         credentials: &Credentials,
-    ) -> Result<RequestContext, AuthError> {
+    ) -> Result<RequestContext, RequestError> {
         let context = self.gateway.context(self.timeout);
-        let caller = self.auth.caller(credentials, &context).await?;
+        let caller = self.auth.current_caller(credentials, &context).await?;
         Ok(context.for_caller(caller))
     }
 

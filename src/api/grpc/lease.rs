@@ -50,7 +50,7 @@ impl LeaseService {
     /// Renews a lease. A duration of 0 in the response tells that it has ended.
     async fn renew(&self, id: i64, credentials: &Credentials) -> Renewal {
         let context = self.frontend.message_context(credentials).await;
-        let context = context.map_err(errors::of_auth)?;
+        let context = context.map_err(errors::of_request)?;
         let renewed = self.frontend.gateway.lease_keep_alive(id, &context).await;
         let renewed = renewed.map_err(errors::of_request)?;
         Ok(LeaseKeepAliveResponse {

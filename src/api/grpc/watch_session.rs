@@ -30,7 +30,8 @@ use crate::{
         GatewayError,
         admission::{AdmittedRequest, Charge},
     },
-    machine::{AuthError, Caller, KeyRange, QueryError, Reader, Refusal, WatchSet},
+    machine::{Caller, KeyRange, QueryError, Reader, Refusal, WatchSet},
+    node::RequestError,
     proto::etcdserverpb::{
         WatchCreateRequest, WatchRequest, WatchResponse, watch_request::RequestUnion,
     },
@@ -210,9 +211,12 @@ impl WatchSession {
             Ok(range) => range,
             Err(error) => return self.refuse(&error.to_string()).await,
         };
-        if let Err(error) = self.check_caller(&range.keys).await {
-            let reason = errors::watch_denial(error);
-            return self.refuse(&reason).await;
+        match self.check_caller(&range.keys).await {
+            Ok(()) => {}
+            Err(RequestError::Refused(Refusal::Auth(error))) => {
+                return self.refuse(&errors::watch_denial(error)).await;
+            }
+            Err(error) => return self.end_because(error.into()).await,
         }
         let key_bytes = create.key.len() + create.range_end.len();
         let memory = self
@@ -258,12 +262,13 @@ impl WatchSession {
         Ok(())
     }
 
-    /// Errors: the caller may not begin to watch these keys.
-    async fn check_caller(&self, keys: &KeyRange) -> Result<(), AuthError> {
+    /// Errors: the caller may not begin to watch these keys, or this node cannot tell.
+    async fn check_caller(&self, keys: &KeyRange) -> Result<(), RequestError> {
         if let Some(credentials) = &self.credentials {
             self.frontend.message_context(credentials).await?;
         }
-        self.reader.settings().auth.check_read(&self.caller, keys)
+        let checked = self.reader.settings().auth.check_read(&self.caller, keys);
+        checked.map_err(|error| RequestError::Refused(error.into()))
     }
 
     fn free_id(&mut self) -> i64 {

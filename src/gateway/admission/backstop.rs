@@ -147,7 +147,9 @@ impl Backstop {
         let mut spared = 0;
         for account in accounts {
             let may_be_probe = !account.work.is_usual() && account.largest_bytes() <= share;
-            if may_be_probe && spared < SPARED_MAX {
+            if may_be_probe
+                && spared < rare::bound("the connections spared for probes", SPARED_MAX, 1)
+            {
                 spared += 1;
                 continue;
             }

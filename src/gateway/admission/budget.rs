@@ -12,6 +12,7 @@
 //!
 //! Pools are taken in this order.
 
+use crate::env::rare;
 use std::sync::Arc;
 
 use super::{
@@ -125,7 +126,9 @@ impl MemoryBudget {
     /// Returns the pools of all connections that apply to a message, and its charge in bytes.
     fn pools_for(&self, bytes: usize) -> (impl Iterator<Item = &FairPool>, usize) {
         let reserved_bytes = self.total.size() - self.bulk.size();
-        let is_bulk = bytes > ORDINARY_BYTES_MAX.min(reserved_bytes);
+        let is_bulk = bytes
+            > rare::bound("the size of an ordinary message", ORDINARY_BYTES_MAX, 256)
+                .min(reserved_bytes);
         let pools = is_bulk.then_some(&self.bulk).into_iter();
         (pools.chain([&self.total]), bytes.min(self.bulk.size()))
     }

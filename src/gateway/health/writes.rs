@@ -93,6 +93,14 @@ impl WatchedWrite<'_> {
         self.is_answered = true;
     }
 
+    /// Records the result of a step that comes before the command is sent. Its success proves nothing.
+    pub fn end_preparation(mut self, has_succeeded: bool) {
+        if !has_succeeded {
+            self.fail();
+        }
+        self.is_answered = true;
+    }
+
     fn fail(&self) {
         let (gateway, shard) = (self.gateway, self.shard);
         // These causes are findings of their own, which end as soon as the cause does.

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 
 use crate::{
-    env::{Clock, TokenBucket},
+    env::{Clock, TokenBucket, rare},
     lsm::{compaction::Targets, options::Options, version::SuperVersion},
 };
 
@@ -226,7 +226,12 @@ fn permille(number: u64, delay: u64, stop: u64) -> Option<u64> {
 /// The write rate at a pressure. Equal steps of pressure divide the rate by equal factors.
 fn bytes_per_second(permille: u64) -> u64 {
     const HALVINGS: u64 = (BYTES_PER_SECOND_MAX / BYTES_PER_SECOND_MIN).ilog2() as u64;
-    BYTES_PER_SECOND_MAX >> (permille * HALVINGS / 1000)
+    let most = rare::bound(
+        "the rate of delayed writes",
+        BYTES_PER_SECOND_MAX as usize,
+        BYTES_PER_SECOND_MIN as usize,
+    );
+    (BYTES_PER_SECOND_MAX >> (permille * HALVINGS / 1000)).min(most as u64)
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Copies of many small keys or values in few allocations.
 
+use crate::env::rare;
 use bytes::{Bytes, BytesMut};
 
 /// The size of a chunk, in copies of the length of its first one.
@@ -22,7 +23,7 @@ impl CopyBuffer {
     #[inline]
     pub(super) fn join(&mut self, pieces: &[&[u8]]) -> Bytes {
         let length: usize = pieces.iter().map(|piece| piece.len()).sum();
-        if length > CHUNK_BYTES_MAX / 4 {
+        if length > rare::bound("the chunks of copies", CHUNK_BYTES_MAX, 16) / 4 {
             return pieces.concat().into();
         }
         if self.0.capacity() < length {

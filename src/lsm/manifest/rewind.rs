@@ -13,7 +13,7 @@ use super::{
     recovery::{load, replay, replay_visiting},
 };
 use crate::{
-    env::Disk,
+    env::{Disk, rare},
     lsm::{error::Result, names, open::list},
 };
 
@@ -65,7 +65,12 @@ impl PresentTables {
         let listing = list(disk, dir).await?;
         let ids = listing.into_iter().filter_map(names::Name::table);
         let mut tables = BTreeMap::from_iter(ids.map(|id| (id, None)));
-        for (id, length) in tables.iter_mut().rev().take(MEASURED_MAX) {
+        for (id, length) in
+            tables
+                .iter_mut()
+                .rev()
+                .take(rare::bound("the measured tables", MEASURED_MAX, 16))
+        {
             let file = disk.open(&names::path(dir, &names::table(*id))).await?;
             *length = Some(file.length().await?);
         }

@@ -21,6 +21,7 @@ use super::{
     towers::{LeafPlace, TowerNode, Towers, link, new_node},
 };
 use crate::{
+    env::rare,
     lsm::key_version::{KeyVersion, Seq},
     rng::Rng,
 };
@@ -258,7 +259,9 @@ impl SkipListWriter {
 
     fn draw_height(&mut self) -> usize {
         let mut height = 1;
-        while height < HEIGHT_MAX && self.heights.below(BRANCHING) == 0 {
+        while height < rare::bound("the lanes of a skip list", HEIGHT_MAX, 1)
+            && self.heights.below(BRANCHING) == 0
+        {
             height += 1;
         }
         height

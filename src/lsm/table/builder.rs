@@ -190,7 +190,9 @@ impl TableBuilder {
 
     /// Returns the size from which on a data block ends with this key, in bytes.
     fn data_block_bytes(&self, key: &[u8]) -> usize {
-        self.block_bytes * (key.len() / USUAL_KEY_BYTES).clamp(1, BLOCK_GROWTH_MAX)
+        self.block_bytes
+            * (key.len() / USUAL_KEY_BYTES)
+                .clamp(1, rare::bound("the growth of blocks", BLOCK_GROWTH_MAX, 1))
     }
 
     /// Adds a value of this length to the newest value block, unless it is there already. Returns its start.

@@ -19,7 +19,8 @@ use crate::lsm::{
 const FINDINGS_MAX: usize = 1000;
 
 /// A corruption, or an error that prevented a check.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, thiserror::Error)]
+#[error("{file} is {} at byte {offset}: {what}", if *.is_corrupt { "corrupt" } else { "unreadable" })]
 pub struct Finding {
     /// The file, as a path on its disk.
     pub file: String,

@@ -10,7 +10,7 @@ use std::{
 };
 
 use super::{cache::Caching, reader::Table};
-use crate::lsm::key_version::SEQ_MAX;
+use crate::{env::rare, lsm::key_version::SEQ_MAX};
 
 /// The most keys that are prefetched after a read has waited for the device.
 const KEYS_MAX: u32 = 4096;
@@ -26,7 +26,10 @@ impl PrefetchBudget {
         poll_fn(|cx| {
             let polled = read.as_mut().poll(cx);
             if polled.is_pending() {
-                self.0.store(KEYS_MAX, Relaxed);
+                self.0.store(
+                    rare::bound("the prefetched keys", KEYS_MAX as usize, 1) as u32,
+                    Relaxed,
+                );
             }
             polled
         })

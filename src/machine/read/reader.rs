@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeSet,
+    error::Error,
     sync::{Arc, atomic::AtomicUsize},
 };
 
@@ -242,20 +243,17 @@ impl Reader {
 
     /// Returns the damage that the storage engine has found by itself, or `None`.
     pub fn damage(&self) -> Option<String> {
-        let stopped_by = self.db.error().filter(LsmError::is_damage);
-        let finding = || {
-            let findings = self.db.damage().into_iter();
-            findings
-                .filter(|finding| finding.is_corrupt)
-                .map(|finding| {
-                    let Finding {
-                        file, offset, what, ..
-                    } = finding;
-                    format!("{file} is corrupt at byte {offset}: {what}")
-                })
-                .next()
-        };
-        stopped_by.map(|error| error.to_string()).or_else(finding)
+        self.damage_error().map(|error| error.to_string())
+    }
+
+    /// Returns it as the error that has stopped the engine, or as a [`Finding`] of its scrub.
+    #[doc(hidden)]
+    pub fn damage_error(&self) -> Option<Arc<dyn Error + Send + Sync>> {
+        if let Some(error) = self.db.error().filter(LsmError::is_damage) {
+            return Some(Arc::new(error));
+        }
+        let finding: Finding = self.db.damage().into_iter().find(|it| it.is_corrupt)?;
+        Some(Arc::new(finding))
     }
 
     /// Answers `query`, and says at which revision the store stood. A page ends at the server's own

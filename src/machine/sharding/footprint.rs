@@ -116,7 +116,7 @@ impl TxnBatch {
     /// Returns true if no further transaction is to be tried.
     pub fn is_full(&self) -> bool {
         self.written.len() >= rare::bound("ranges of a batch", WRITTEN_MAX, 1)
-            || self.examined >= EXAMINED_MAX
+            || self.examined >= rare::bound("the ranges examined for a batch", EXAMINED_MAX, 1)
     }
 
     /// Adds a transaction at the end. False if it has to wait for a later batch.

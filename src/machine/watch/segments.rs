@@ -132,7 +132,8 @@ impl Segment {
     fn outline(&self) -> Option<Outline> {
         let lowest = &self.change(*self.by_key.first()?).1;
         let highest = &self.change(*self.by_key.last()?).1;
-        let is_short = lowest.len() + highest.len() <= OUTLINE_BYTES_MAX;
+        let is_short = lowest.len() + highest.len()
+            <= rare::bound("the keys of an outline", OUTLINE_BYTES_MAX, 2);
         (is_short && self.bounds.from.revision == self.bounds.end.revision).then(|| Outline {
             bounds: self.bounds,
             lowest: Bytes::copy_from_slice(lowest),

@@ -55,7 +55,7 @@ pub(crate) async fn end_service(
     }
     match mark(disk, &reason.text).await {
         Ok(()) => failure.restart(reason),
-        Err(error) => failure.report(reason.cause.because(format!("{reason}; {error}"))),
+        Err(error) => failure.report(reason.unrecorded(error)),
     }
 }
 

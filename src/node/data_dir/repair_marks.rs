@@ -17,7 +17,7 @@ use std::sync::Arc;
 use crate::{
     env::{Disk, DiskResult},
     node::{
-        LOG_DIR, StartError,
+        FailureReason, LOG_DIR, StartError,
         files::{
             OLD_FILES, create_mark, files, has_mark, link_all, read_mark, remove_files, remove_mark,
         },
@@ -51,11 +51,11 @@ pub(crate) enum RepairCause {
 }
 
 /// A repair that has been requested and is not complete.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(crate) struct Repair {
     pub cause: RepairCause,
-    /// The finding, for the operator.
-    pub reason: String,
+    /// The finding. A mark keeps only its text.
+    pub reason: FailureReason,
 }
 
 /// A lasting doubt about a replica's state.
@@ -93,9 +93,14 @@ impl RepairMarks {
     pub async fn request(&self, repair: &Repair, wall_ms: u64) -> DiskResult<()> {
         let is_new = self.pending().await?.is_none();
         if repair.cause != RepairCause::Damage {
-            create_mark(&self.disk, &self.of_cause(repair.cause), &repair.reason).await?;
+            create_mark(
+                &self.disk,
+                &self.of_cause(repair.cause),
+                &repair.reason.text,
+            )
+            .await?;
         }
-        create_mark(&self.disk, &mark_name(self.shard), &repair.reason).await?;
+        create_mark(&self.disk, &mark_name(self.shard), &repair.reason.text).await?;
         if is_new {
             let record = format!("{OLD_FILES}/{}{wall_ms}", self.record_prefix());
             create_mark(&self.disk, &record, "").await?;
@@ -115,6 +120,7 @@ impl RepairMarks {
     pub async fn pending(&self) -> DiskResult<Option<Repair>> {
         for cause in CAUSES {
             if let Some(reason) = read_mark(&self.disk, &self.of_cause(cause)).await? {
+                let reason = reason.into();
                 return Ok(Some(Repair { cause, reason }));
             }
         }
@@ -127,10 +133,10 @@ impl RepairMarks {
             return Ok(None);
         };
         if self.count_repairs(wall_ms).await? > REPAIRS_MAX {
-            return Err(StartError::Fenced(repair.reason));
+            return Err(StartError::Fenced(repair.reason.text));
         }
         if repair.cause != RepairCause::Damage {
-            self.keep_evidence(&repair.reason).await?;
+            self.keep_evidence(&repair.reason.text).await?;
             create_mark(&self.disk, UNREPORTED, "").await?;
         }
         let dir = shard_dir(self.shard);
@@ -246,7 +252,10 @@ pub(crate) async fn convert_fence(
         return Ok(());
     };
     let cause = RepairCause::Conflict;
-    let repair = Repair { cause, reason };
+    let repair = Repair {
+        cause,
+        reason: reason.into(),
+    };
     for shard in shards {
         let marks = RepairMarks::new(disk, shard);
         marks.request(&repair, wall_ms).await?;
@@ -258,7 +267,7 @@ pub(crate) async fn convert_fence(
 pub(crate) async fn check_survivor(disk: &Arc<dyn Disk>) -> Result<(), StartError> {
     let pending = RepairMarks::new(disk, SYSTEM).pending().await?;
     let fenced = read_mark(disk, FENCED).await?;
-    let reason = fenced.or(pending.map(|repair| repair.reason));
+    let reason = fenced.or(pending.map(|repair| repair.reason.text));
     reason.map_or(Ok(()), |reason| Err(StartError::WrongSurvivor(reason)))
 }
 
@@ -293,7 +302,7 @@ mod tests {
     }
 
     fn repair(cause: RepairCause) -> Repair {
-        let reason = "a reason".to_owned();
+        let reason = "a reason".to_owned().into();
         Repair { cause, reason }
     }
 
@@ -310,13 +319,14 @@ mod tests {
 
                 let disk = disk.restart();
                 let marks = marks(&disk, 0);
-                assert_eq!(marks.begin(0).await.unwrap(), Some(repair(cause)));
+                let begun = marks.begin(0).await.unwrap().unwrap();
+                assert_eq!((begun.cause, &*begun.reason.text), (cause, "a reason"));
                 assert!(disk.list("shard-0").await.unwrap().is_empty());
                 // A snapshot that is being installed.
                 write(&disk, "shard-0/manifest", "new").await;
                 marks.begin(0).await.unwrap();
                 marks.replaced().await.unwrap();
-                assert_eq!(marks.begin(0).await.unwrap(), None);
+                assert!(marks.begin(0).await.unwrap().is_none());
                 assert_eq!(disk.contents("damaged/shard-0/manifest"), b"old");
 
                 marks.verified().await.unwrap();

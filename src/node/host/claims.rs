@@ -24,6 +24,11 @@ const SLOTS_MAX: usize = 256;
 /// The claims of all nodes by their writers, each with its end in microseconds.
 pub(super) type ClaimBoard = watch::Sender<BTreeMap<(NodeId, u64), (SlotClaim, u64)>>;
 
+/// Returns [`SLOTS_MAX`], or less in a simulation.
+fn slots_max() -> usize {
+    rare::bound("the slots of a claim", SLOTS_MAX, 1)
+}
+
 /// A writer that takes turns. Its claim ends when it is dropped.
 pub struct Contender {
     node: Node,
@@ -54,7 +59,7 @@ impl Contender {
     /// Records that the conditions on these slots have failed, and claims them. Returns the number of losses.
     pub fn lose(&mut self, slots: &[u16]) -> u64 {
         self.claim.losses += 1;
-        self.claim.slots = slots[..slots.len().min(SLOTS_MAX)].to_vec();
+        self.claim.slots = slots[..slots.len().min(slots_max())].to_vec();
         self.node.announce_claim(&self.claim);
         self.claim.losses
     }
@@ -99,7 +104,7 @@ impl Node {
     /// Records or ends the claim of a writer on a node.
     pub(super) fn take_claim(&self, from: NodeId, mut claim: SlotClaim) {
         let (now_us, lasts) = (self.inner.node.clock.now_us(), self.election_timeout());
-        claim.slots.truncate(SLOTS_MAX);
+        claim.slots.truncate(slots_max());
         self.inner.claims.send_modify(|claims| {
             let writer = (from, claim.number);
             claims.retain(|other, (_, until_us)| *other != writer && *until_us > now_us);

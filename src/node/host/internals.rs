@@ -54,10 +54,14 @@ impl Node {
         (system.has_caught_up.load(Ordering::Acquire)).then(|| system.reader.clone())
     }
 
-    /// Records the revision of a reply. Returns the greatest one since the start of that replica.
-    pub fn has_replied(&self, revision: Revision) -> Revision {
-        let before = self.system().replied.fetch_max(revision, Ordering::Relaxed);
-        before.max(revision)
+    /// Records the revision of a reply.
+    pub fn has_replied(&self, revision: Revision) {
+        self.system().replied.fetch_max(revision, Ordering::Relaxed);
+    }
+
+    /// Returns the greatest such revision since the start of that replica.
+    pub fn last_replied(&self) -> Revision {
+        self.system().replied.load(Ordering::Relaxed)
     }
 
     /// Returns a future that waits until a repair has replaced that replica.

@@ -34,7 +34,7 @@ use crate::{
     },
     machine::{Reader, SHARDS_MAX, since},
     node::{
-        Failure, LogStore, LogStoreError,
+        Failure, FailureReason, LogStore, LogStoreError,
         log_store::{damaged_log, reopen::LogReopener},
         shard::SYSTEM,
     },
@@ -161,8 +161,8 @@ impl Writer {
     pub(crate) async fn run(mut self) {
         self.awaits_repair = self.has_damaged_log();
         if let Err(error) = self.serve().await {
-            self.failure
-                .report(format!("the log cannot be written: {error}"));
+            let reason = FailureReason::of(error).after("the log cannot be written");
+            self.failure.report(reason);
         }
     }
 

@@ -18,7 +18,7 @@ use crate::{
         Event, Failure, FailureCause, FailureReason, StartError,
         data_dir::{
             removal,
-            repair_marks::{Doubt, Repair, RepairCause, RepairMarks},
+            repair_marks::{Doubt, Repair, RepairMarks},
         },
         log_store::writer::LOG_PER_MEMTABLE,
         membership::applied_roster,
@@ -173,16 +173,15 @@ impl Applier {
                     return self.failure.suspend(error.to_string());
                 }
                 Err(error) if error.is_damaged_file() => {
-                    let reason = error.to_string();
+                    let reason = FailureReason::of(error);
                     let is_blocked = true;
                     let damaged = StageCompletion::StateDamaged { reason, is_blocked };
                     let _ = done.send(damaged).await;
                     return self.await_replacement(&done, restart).await;
                 }
                 Err(error) => {
-                    self.failure
-                        .report(format!("{}: {error}", self.outbox.shard));
-                    return;
+                    let reason = FailureReason::of(error).after(self.outbox.shard);
+                    return self.failure.report(reason);
                 }
             }
         }
@@ -267,15 +266,9 @@ impl Applier {
     /// Marks the replica, and has it start again.
     async fn restart_for(&self, repair: Repair, restart: impl FnOnce(FailureReason)) {
         let wall_ms = self.scan_pace.clock.wall_ms();
-        let cause = match repair.cause {
-            RepairCause::Outvoted => FailureCause::Outvoted(self.outbox.shard),
-            _ => FailureCause::Other,
-        };
         match self.marks.request(&repair, wall_ms).await {
-            Ok(()) => restart(cause.because(repair.reason)),
-            Err(error) => self
-                .failure
-                .report(cause.because(format!("{}; {error}", repair.reason))),
+            Ok(()) => restart(repair.reason),
+            Err(error) => self.failure.report(repair.reason.unrecorded(error)),
         }
     }
 

@@ -4,7 +4,10 @@ use super::{applied_log::AppliedEntries, inbox::InboxReceiver};
 use crate::{
     env::task::{Receiver, oneshot},
     machine::{LeaseChange, Snapshot},
-    node::replica::repair::consistency_check::{BatchHashes, InstalledState},
+    node::{
+        FailureReason,
+        replica::repair::consistency_check::{BatchHashes, InstalledState},
+    },
     raft::Base,
     rpc::{LeaderRequest, LeaderResult},
     types::{Index, LogPosition, NodeId, Revision},
@@ -103,7 +106,7 @@ pub(crate) enum StageCompletion {
     /// A file of the state machine is damaged.
     StateDamaged {
         /// The error, which names the file.
-        reason: String,
+        reason: FailureReason,
         /// True if the applier has stopped at an entry.
         is_blocked: bool,
     },

@@ -163,7 +163,7 @@ impl RecoveredShard {
             shard,
             restored,
             machine,
-            replaces: repair.map(|repair| repair.reason),
+            replaces: repair.map(|repair| repair.reason.text),
             doubts,
             recalled: RecalledLog::default(),
         })
@@ -214,6 +214,7 @@ async fn open_machine(
         drop(opened);
         let marks = RepairMarks::new(disk, shard);
         let (cause, wall_ms) = (RepairCause::Damage, node.clock.wall_ms());
+        let reason = reason.into();
         marks.request(&Repair { cause, reason }, wall_ms).await?;
         *repair = marks.begin(wall_ms).await?;
         opened = open().await;

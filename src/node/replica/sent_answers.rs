@@ -50,7 +50,8 @@ impl SentAnswers {
             answers.bytes -= oldest.len();
             let highest = answers.dropped.entry((node, origin)).or_default();
             *highest = number.max(*highest);
-            if answers.dropped.len() > ORIGINS_MAX {
+            if answers.dropped.len() > rare::bound("the origins of dropped answers", ORIGINS_MAX, 1)
+            {
                 answers.dropped.clear();
             }
         }

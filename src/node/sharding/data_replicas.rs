@@ -50,7 +50,7 @@ impl Sharding {
             membership: founders,
             ..Base::default()
         };
-        self.run_replica(shard, base).await
+        self.run_replica(shard, base).await.map_err(failed(shard))
     }
 
     /// Starts a replica whose log has no entries after `base`, and whose state machine is there.
@@ -58,14 +58,15 @@ impl Sharding {
         self: &Arc<Self>,
         shard: ShardId,
         base: Base,
-    ) -> Result<(), RequestError> {
-        let restored = self
+    ) -> Result<(), FailureReason> {
+        let created = self
             .node
-            .ask_writer(|done| WriterJob::Create(shard, base, done))
-            .await?;
+            .ask_writer(|done| WriterJob::Create(shard, base, done));
+        let restored = created.await.map_err(FailureReason::of)?;
         let recovered = RecoveredShard::create(&self.node, shard, restored).await;
         self.node.findings.forget(shard);
-        self.launch(recovered.map_err(failed(shard))?).await?;
+        let launched = self.launch(recovered.map_err(FailureReason::of)?).await;
+        launched.map_err(FailureReason::of)?;
         tracing::info!("{shard}: started a replica");
         Ok(())
     }

@@ -18,7 +18,7 @@ use crate::{
     },
     machine::{ShardCommand, ShardPhase, ShardSeeds, SlotMap, Snapshot, since},
     node::{
-        RequestError,
+        FailureReason, RequestError,
         data_dir::{
             repair_marks::{Doubt, RepairMarks},
             replicas,
@@ -281,14 +281,14 @@ impl SplitProgress {
         let base = base.map_err(failed(parent))?;
         for shard in self.close_copies(parent).await {
             let adopted = adopt_copy(&sharding.node.disk, parent, shard).await;
-            let started = match adopted.map_err(failed(shard)) {
+            let started = match adopted {
                 Ok(()) => sharding.run_replica(shard, base.clone()).await,
-                Err(error) => Err(error),
+                Err(error) => Err(FailureReason::of(error)),
             };
-            if let Err(error) = started {
+            if let Err(reason) = started {
                 // Only a start of the node can tell what has become of the files.
-                sharding.node.failure.restart(error.to_string());
-                return Err(error);
+                sharding.node.failure.restart(reason.clone().after(shard));
+                return Err(failed(shard)(reason));
             }
         }
         Ok(())

@@ -10,6 +10,7 @@ use super::UnitReplies;
 use crate::{
     RespServer,
     database::may_be_stored,
+    env::rare,
     frame::{RespFrame, coded},
     gateway::{Consistency, GatewayError, GatewayResult, RequestContext},
     machine::{
@@ -161,7 +162,7 @@ pub(super) async fn evaluate(
     };
     let mut memory = reservation();
     let mut runs = 0;
-    while runs < RUNS_MAX {
+    while runs < rare::bound("the runs of a batch", RUNS_MAX, 16) {
         let outcome = evaluator.run(memory).await?;
         memory = reservation();
         match outcome {
@@ -328,7 +329,11 @@ impl<'a> UnitEvaluator<'a> {
                 Err(GatewayError::Invalid(too_large(bytes_max).into()))
             }
             Shortage::Memory(bytes) => {
-                let bytes = bytes_max.min(bytes + SPARE_BYTES_MAX.min(bytes));
+                let bytes = bytes_max.min(
+                    bytes
+                        + rare::bound("the spare memory of a unit", SPARE_BYTES_MAX, 64 << 10)
+                            .min(bytes),
+                );
                 let patience = self.server.gateway.remaining(self.context);
                 memory.cover(bytes, patience).await
             }

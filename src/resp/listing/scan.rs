@@ -22,6 +22,7 @@ use super::{
 };
 use crate::{
     commands::{integer, keyword},
+    env::rare,
     frame::{RespFrame, error, syntax_error},
     gateway::{Consistency, GatewayError, GatewayResult},
     glob,
@@ -83,7 +84,7 @@ impl ScanPositions {
         self.bytes += ENTRY_BYTES + key.len();
         self.keys.insert(cursor, key.clone());
         self.order.push_back(cursor);
-        while self.bytes > POSITION_BYTES_MAX
+        while self.bytes > rare::bound("the memory of cursors", POSITION_BYTES_MAX, 1 << 10)
             && let Some(oldest) = self.order.pop_front()
         {
             self.bytes -= ENTRY_BYTES + self.keys.remove(&oldest).map_or(0, |key| key.len());

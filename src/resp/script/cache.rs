@@ -17,6 +17,7 @@ use crate::{
     RespServer,
     commands::keyword,
     connection::describe::unknown_subcommand,
+    env::rare,
     frame::{Fallible, OK, RespFrame, coded, error},
     gateway::RequestContext,
     machine::{AuthError, Refusal},
@@ -70,7 +71,7 @@ impl ScriptCache {
         self.bytes += ENTRY_BYTES + source.len();
         self.order.push_back(digest.clone());
         self.sources.insert(digest, Bytes::copy_from_slice(source));
-        while self.bytes > CACHE_BYTES_MAX
+        while self.bytes > rare::bound("the memory of scripts", CACHE_BYTES_MAX, 1 << 10)
             && let Some(oldest) = self.order.pop_front()
         {
             self.bytes -= ENTRY_BYTES + self.sources.remove(&oldest).map_or(0, |it| it.len());

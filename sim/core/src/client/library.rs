@@ -118,7 +118,7 @@ async fn run_operations(world: &World) {
                 world.recorder.unknown(NUMBER, op, now, error.to_string());
             }
             Err(error) => {
-                if is_wrong(&error) && !world.plan.beyond {
+                if is_wrong(&error) {
                     let what = format!("the client library executes {call}: {error}");
                     world.report(Violation::new("XO", what));
                 }

@@ -135,7 +135,6 @@ impl SimClient {
         let result = self.attempts(operation, &generated, id).await;
         if let Ok(reply) = &result
             && let Err(violation) = self.decisions.learn(generator, &generated, reply)
-            && !self.world.plan.beyond
         {
             self.world.report(violation);
         }

@@ -110,6 +110,7 @@ pub const PROBES: &[&str] = &[
     "an operator reconciled the shards",
     "a new cluster was forced",
     "a new cluster was forced again after a power loss",
+    "a majority was lost for good",
     "a node stopped gracefully",
     "a restore was refused",
     "a restore was repeated after a power loss",

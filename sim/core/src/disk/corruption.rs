@@ -139,12 +139,12 @@ impl Platter {
         files
     }
 
-    /// Removes a directory. Error messages name it in backticks.
+    /// Removes a directory.
     fn lose_directory(&mut self, dir: &str) -> Vec<String> {
         if !self.tree.wipe(dir) {
             return Vec::new();
         }
-        self.damaged.insert((format!("`{dir}`"), NO_FILE));
+        self.damaged.insert((dir.to_owned(), NO_FILE));
         vec![dir.to_owned()]
     }
 

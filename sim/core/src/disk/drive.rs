@@ -281,6 +281,16 @@ impl Drive {
         self.inner.platter.lock().damaged()
     }
 
+    /// Returns the paths of the operations that a fault has failed.
+    pub fn failed(&self) -> BTreeSet<String> {
+        self.inner.platter.lock().failed.clone()
+    }
+
+    /// Forgets those.
+    pub fn forget_failures(&self) {
+        self.inner.platter.lock().failed.clear();
+    }
+
     /// Returns the bytes of all files.
     pub fn used_bytes(&self) -> u64 {
         self.inner.platter.lock().used_bytes()
@@ -368,13 +378,16 @@ impl DriveInner {
     /// Returns the randomness of the partial effect of an operation that fails, or `None` if the operation
     /// succeeds. `rate` selects the failure rate in millionths.
     pub fn next_failure(&self, path: &str, rate: impl Fn(&DiskFaults) -> u32) -> Option<Rng> {
-        let platter = self.platter.lock();
+        let mut platter = self.platter.lock();
         let rate = rate(&platter.faults);
         if rate == 0 || !platter.faults.files.includes(path) {
             return None;
         }
         let stream = FAILURE.of(self.node);
         let mut rng = draw(self.seed.get(), stream, platter.operations);
-        (rng.below(1_000_000) < u64::from(rate)).then_some(rng)
+        (rng.below(1_000_000) < u64::from(rate)).then(|| {
+            platter.failed.insert(path.to_owned());
+            rng
+        })
     }
 }

@@ -16,7 +16,7 @@ use super::{
 };
 
 /// The reason of a read that meets an unreadable sector.
-pub(crate) const BAD_SECTOR: &str = "the medium has a bad sector";
+const BAD_SECTOR: &str = "the medium has a bad sector";
 
 /// The drive of one process.
 pub struct SimDisk {

@@ -36,6 +36,8 @@
 //! replaced; and a page cache that evicts clean pages at random times, which matters only for damaged sectors:
 //! those are evicted at once.
 
+#[cfg(madsim)]
+mod blame;
 mod corruption;
 mod drive;
 mod free_sectors;
@@ -50,8 +52,9 @@ mod fault_tests;
 #[cfg(all(test, madsim))]
 mod tests;
 
+#[cfg(madsim)]
+pub(crate) use blame::Blame;
 pub use drive::{DiskEvent, Drive, Hook, Usage};
-pub(crate) use handle::BAD_SECTOR;
 pub use handle::SimDisk;
 pub use inode::SECTOR_BYTES;
 pub use platter::DiskFaults;

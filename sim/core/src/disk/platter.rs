@@ -32,6 +32,8 @@ pub(super) struct Platter {
     pub open_files: u64,
     /// Damaged files by their paths at that time and their numbers.
     pub damaged: BTreeSet<(String, u64)>,
+    /// The paths of the operations that a fault has failed.
+    pub failed: BTreeSet<String>,
 }
 
 /// The failure rates of a drive, and its capacity.
@@ -69,6 +71,7 @@ impl Platter {
             losses: 0,
             open_files: 0,
             damaged: BTreeSet::new(),
+            failed: BTreeSet::new(),
         }
     }
 

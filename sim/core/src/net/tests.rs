@@ -15,18 +15,7 @@ use crate::plan::{Hold, LinkModel, Release};
 const A: NodeId = NodeId(1);
 const B: NodeId = NodeId(2);
 
-const GOOD: LinkModel = LinkModel {
-    delay_us_min: 500,
-    delay_us_max: 5_000,
-    loss_ppm: 0,
-    duplicate_ppm: 0,
-    detour_ppm: 0,
-    detour_us_max: 0,
-    late_us_max: 0,
-    corrupt_ppm: 0,
-    frame_bytes_max: None,
-    hold: None,
-};
+const GOOD: LinkModel = LinkModel::reliable(500, 5_000);
 
 /// A receiver that keeps all frames.
 #[derive(Default)]

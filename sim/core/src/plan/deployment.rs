@@ -138,6 +138,7 @@ impl Deployment {
             | Clone { .. }
             | ForeignCluster { .. }
             | Learner
+            | DividedFounders
             | RivalCluster => *self == Deployment::Listed,
             Wipe { directory, .. } if directory.is_empty() => *self == Deployment::Listed,
             // In Kubernetes the members follow the pods, which only a kubelet stops.

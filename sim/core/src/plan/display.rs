@@ -69,9 +69,7 @@ pub fn show(plan: &Plan) -> String {
     if let Some(finale) = plan.finale {
         line("finale", fields(&value(&finale)));
     }
-    if let Some(outage) = plan.outage {
-        line("outage", plain(&value(&outage)));
-    }
+
     if plan.idle_hours > 0 {
         line("idle", format!("{} hours", plan.idle_hours));
     }
@@ -124,7 +122,7 @@ fn timeline(plan: &Plan) -> Vec<&Fault> {
     let mut faults: Vec<&Fault> = plan.faults.iter().collect();
     faults.sort_by_key(|fault| match fault.when {
         Trigger::At { ms } | Trigger::State { from_ms: ms, .. } => ms,
-        Trigger::Event { from_ms: 0, .. } => u64::MAX,
+        Trigger::Event { from_ms: 0, .. } | Trigger::Healing | Trigger::Settled => u64::MAX,
         Trigger::Event { from_ms, .. } => from_ms,
     });
     faults
@@ -148,6 +146,8 @@ impl fmt::Display for Trigger {
         };
         match self {
             Trigger::At { ms } => write!(f, "at {ms} ms"),
+            Trigger::Healing => write!(f, "at the end of the fault phase"),
+            Trigger::Settled => write!(f, "once the healed cluster has settled"),
             Trigger::Event {
                 node,
                 event,

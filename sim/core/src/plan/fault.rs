@@ -64,6 +64,17 @@ pub enum Trigger {
         /// The time from which on it is evaluated, in milliseconds since the start of the clients.
         from_ms: u64,
     },
+    /// The end of the fault phase.
+    Healing,
+    /// The time when the healed cluster has served, and has completed its changes.
+    Settled,
+}
+
+impl Trigger {
+    /// Returns true if it fires after the fault phase.
+    pub fn is_late(&self) -> bool {
+        matches!(self, Trigger::Healing | Trigger::Settled)
+    }
 }
 
 /// A condition under which the cluster is vulnerable. Each one is about a node, to which

@@ -101,8 +101,12 @@ pub enum FaultKind {
         /// Affects syncs alone. Reads and writes then use the page cache as usual.
         syncs_only: bool,
     },
-    /// Synced data is damaged, within the fault budget: a quorum keeps intact durable copies of everything
-    /// acknowledged, unless the plan [exceeds the budget](super::Plan::beyond).
+    /// Other programs leave half of the server's reserve of space on some disks. No write fails.
+    Crowd {
+        /// The nodes.
+        who: FaultTarget,
+    },
+    /// Synced data is damaged.
     Damage {
         /// The node; the first one if there are several.
         who: FaultTarget,
@@ -144,6 +148,8 @@ pub enum FaultKind {
     },
     /// An operator lists more new nodes than the cluster has, and they bootstrap a second one. The founders restart with that list.
     RivalCluster,
+    /// Founders with different lists bootstrap two further clusters of one name. They must refuse each other.
+    DividedFounders,
     /// A value that no client reads changes in the tables of a node, under valid checksums, and the node restarts.
     WrongValue {
         /// The node; the first one if there are several.
@@ -151,8 +157,7 @@ pub enum FaultKind {
     },
     /// A machine restarts with an empty disk, or without one directory. The product must detect that: with an
     /// empty disk it is no longer the member that made promises, and without its log or its store it must not
-    /// start. The fault has no effect during a membership change, or if it exceeds the fault budget. A plan
-    /// that [exceeds it](super::Plan::beyond) empties no whole disk.
+    /// start. During a membership change, or without a majority, its operator treats the machine as lost.
     Wipe {
         /// The node; the first one if there are several.
         who: FaultTarget,
@@ -165,8 +170,7 @@ pub enum FaultKind {
         /// The nodes; only leaders react.
         who: FaultTarget,
     },
-    /// A machine and its disk are lost for good, and an operator replaces the node. The fault has no effect
-    /// during a membership change, or if the cluster is too small.
+    /// A machine and its disk are lost for good, and an operator replaces the node.
     Replace {
         /// The node; the first one if there are several.
         who: FaultTarget,
@@ -247,7 +251,7 @@ pub enum FaultKind {
         /// The number of attempts during which the operator's machine may lose power.
         power_losses: u64,
     },
-    /// A node restarts with a state whose hash differs from that of the others, as soon as the fault budget allows it. The
+    /// A node restarts with a state whose hash differs from that of the others, as soon as the cluster can do without it. The
     /// fault has no effect if a node is impaired, or if this one has not flushed its state yet.
     Diverge {
         /// The node; the first one if there are several.
@@ -310,6 +314,29 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
+    /// Returns true for a partition.
+    pub fn cuts_links(&self) -> bool {
+        matches!(self, FaultKind::Partition { .. })
+    }
+
+    /// Returns true if it needs no operator, and its end undoes it.
+    pub(super) fn can_last(&self) -> bool {
+        use FaultKind::*;
+        matches!(
+            self,
+            Crash { .. }
+                | PowerLoss { .. }
+                | Pause { .. }
+                | Partition { .. }
+                | Links { .. }
+                | Disks { .. }
+                | Failing { .. }
+                | Stuck { .. }
+                | Crowd { .. }
+                | ShardCut { .. }
+                | Clone { .. }
+        )
+    }
     /// Returns the target, or `None` for a fault that strikes no particular node.
     pub fn who(&self) -> Option<&FaultTarget> {
         match self {
@@ -323,6 +350,7 @@ impl FaultKind {
             | FaultKind::Disks { who, .. }
             | FaultKind::Failing { who, .. }
             | FaultKind::Stuck { who, .. }
+            | FaultKind::Crowd { who }
             | FaultKind::Damage { who, .. }
             | FaultKind::Wipe { who, .. }
             | FaultKind::Resign { who }
@@ -351,6 +379,7 @@ impl FaultKind {
             | FaultKind::CancelSplit
             | FaultKind::Alarm
             | FaultKind::RivalCluster
+            | FaultKind::DividedFounders
             | FaultKind::Kubectl { .. }
             | FaultKind::Move { .. }
             | FaultKind::SystemVoters { .. }

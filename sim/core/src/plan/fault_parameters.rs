@@ -19,6 +19,8 @@ pub enum FaultTarget {
     Struck,
     /// The nodes of the zone that has the machine with this number. No node if there are no zones.
     Zone(u64),
+    /// The smallest majority of the voters of the fault's shard.
+    Majority,
     /// Every node.
     All,
 }
@@ -99,28 +101,6 @@ pub enum Corruption {
     Truncated,
 }
 
-/// A part of a healed cluster that fails for as long as the rest takes to show that it works.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum PartialOutage {
-    /// The link between two nodes. Each node that reaches the leader of the system group owes all services.
-    Link,
-    /// The majority of a data shard. Every node owes the keys of the other shards, their watches, transactions on them, and leases.
-    Shard,
-    /// A node. The others owe its replicas.
-    Node,
-    /// The space of the majority of a data shard. It must refuse puts, and those nodes must get no replica.
-    Space,
-    /// The majority of the system group. The data shards must come to keep their leaders.
-    SystemGroup,
-    /// One of three nodes, just before an operator asks to remove another one. The two owe all services.
-    BeforeRemoval,
-    /// The uniqueness of a member: a second process runs on a copy of its directory. That one must exit.
-    Clone,
-    /// The uniqueness of a cluster: founders with different lists bootstrap two of one name. They must refuse each other.
-    DividedFounders,
-}
-
 /// The shape of a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "shape", rename_all = "kebab-case", deny_unknown_fields)]
@@ -142,6 +122,11 @@ pub enum Cut {
     },
     /// One link is cut: between this node and the next one.
     Single {
+        /// The node.
+        side: FaultTarget,
+    },
+    /// The next node receives no frames from this one.
+    OneWay {
         /// The node.
         side: FaultTarget,
     },
@@ -171,6 +156,7 @@ impl Cut {
             | Cut::Mute { side }
             | Cut::Deaf { side }
             | Cut::Single { side }
+            | Cut::OneWay { side }
             | Cut::Bridge { side }
             | Cut::Flapping { side, .. } => Some(side),
             Cut::Ring => None,

@@ -8,7 +8,8 @@ use sisyphus::machine::SHARDS_MAX;
 
 use super::{
     CLIENTS_MAX, ClientRole, Fault, FaultKind, Finale, NODES_MAX, OPERATIONS_PER_CLUSTER, PODS_MAX,
-    Plan, ROT_WRITES_MAX, SPARES, Trigger, VERSION, api::ROLES_MAX, check_ranges, kind,
+    Plan, ROT_WRITES_MAX, SPARES, Trigger, Until, VERSION, api::ROLES_MAX, check_ranges,
+    first_version, kind,
 };
 
 /// The largest accepted file, in bytes.
@@ -57,7 +58,7 @@ pub fn from_json<T: DeserializeOwned>(json: &str) -> Result<T, String> {
 impl Plan {
     /// Reads a plan from JSON. Errors: the field and its defect.
     pub fn parse(json: &str) -> Result<Self, String> {
-        let plan: Plan = from_json(json)?;
+        let plan: Plan = first_version::convert(json).unwrap_or_else(|| from_json(json))?;
         plan.check()?;
         Ok(plan)
     }
@@ -85,7 +86,7 @@ impl Plan {
     pub fn check(&self) -> Result<(), String> {
         if self.version != VERSION {
             return Err(format!(
-                "`version` is {}: this simulator reads version {VERSION}",
+                "`version` is {}: this simulator reads versions 1 to {VERSION}",
                 self.version
             ));
         }
@@ -162,8 +163,10 @@ impl Plan {
                     .to_owned()
             }
             _ if self.backups.is_some() && self.previous_version => {
- "the previous version may be unable to restore a backup: set `previous_version` to false, or remove `backups`".to_owned() }
- _ if has_pods && self.nodes > PODS_MAX as u64 => {
+                "no backup has the previous version: remove `previous_version`, or `backups`"
+                    .to_owned()
+            }
+            _ if has_pods && self.nodes > PODS_MAX as u64 => {
                 format!(
                     "`nodes` is {}: a StatefulSet has at most {PODS_MAX} pods",
                     self.nodes
@@ -193,6 +196,12 @@ impl Plan {
             let defect = match (&fault.when, &fault.what) {
                 (Trigger::Event { nth: 0, .. }, _) => {
                     "when.nth` is 0: events are counted from 1".to_owned()
+                }
+                (when, what)
+                    if when.is_late() && (fault.until != Until::Never || !what.can_last()) =>
+                {
+                    "when` is after the fault phase: use a fault that lasts, and `never` ends"
+                        .to_owned()
                 }
                 (_, FaultKind::Wipe { directory, .. }) if !DIRECTORIES.contains(&&**directory) => {
                     format!("what.directory` is {directory:?}: it must be one of {DIRECTORIES:?}")

@@ -13,7 +13,7 @@
 //! * [`generate`]: the generation of a plan from a seed.
 //! * [`script`]: the operations that clients run, and their times, if they are not the whole workload. A shrunk
 //!   plan has one, so that the remaining operations keep their times.
-//! * [`mod@file`]: plans as JSON, with errors that name the field.
+//! * [`mod@file`]: plans as JSON, with errors that name the field; [`first_version`]: those of release 0.4.
 //! * [`display`] and [`difference()`]: a plan as text, and the difference of two plans.
 //!
 //! A number that a plan does not contain, such as the delay of the 17th frame from n1 to n2, is drawn from the
@@ -21,12 +21,6 @@
 //!
 //! Rates are in millionths (`ppm`) and times in whole micro- or milliseconds, because JSON preserves integers
 //! exactly.
-//!
-//! # The fault budget
-//! `damage` and `wipe` leave a quorum of intact copies of every acknowledged write. `needed-damage`, `rollback` and the `wipe` of a
-//! sole founder may leave a single one. If another fault acts while that copy is needed, the cluster may lose writes, and the run
-//! continues beyond the budget. A plan with `beyond` exceeds it from the start, but empties no whole disk: that loss is a
-//! disaster (`backups`).
 
 mod api;
 mod backups;
@@ -38,6 +32,7 @@ mod fault_kind;
 mod fault_parameters;
 mod file;
 mod finale;
+mod first_version;
 mod generate;
 mod model;
 mod node_event;
@@ -65,9 +60,10 @@ pub use difference::difference;
 pub use display::{kind, show, variety};
 pub use fault::{Condition, Fault, Trigger, Until};
 pub use fault_kind::FaultKind;
-pub use fault_parameters::{Corruption, Cut, Direction, FaultTarget, FileKind, PartialOutage};
+pub use fault_parameters::{Corruption, Cut, Direction, FaultTarget, FileKind};
 pub use file::{from_json, read_plan};
 pub use finale::{Finale, LogRot, ROT_WRITES_MAX};
+pub use first_version::changed_meaning;
 pub use generate::disable_features;
 pub use model::{DiskModel, Hold, LinkModel, Release, Workload};
 pub use node_event::NodeEvent;
@@ -82,8 +78,8 @@ const STEPS_PER_REQUEST: u64 = 16;
 /// several times that.
 pub(crate) const HEALTHY_TIMEOUT_MS: u64 = 400;
 
-/// The version of the format. Other versions are rejected.
-pub const VERSION: u32 = 1;
+/// The version of the format. Plans of version 1 are converted, and others are rejected.
+pub const VERSION: u32 = 2;
 
 /// The most clients of a run: each has an address in one subnet.
 pub const CLIENTS_MAX: u64 = 100;
@@ -92,7 +88,7 @@ pub const CLIENTS_MAX: u64 = 100;
 pub const NODES_MAX: u64 = sisyphus::cluster::MEMBERS_MAX as u64;
 
 /// New machines that a run may take into use.
-pub const SPARES: u64 = 8;
+pub const SPARES: u64 = 24;
 
 /// The range of numbers for the operations of a client with one cluster. After a disaster it continues in the next range.
 const OPERATIONS_PER_CLUSTER: u64 = 100_000;
@@ -169,8 +165,7 @@ pub struct Plan {
     pub safety_ms: u64,
     /// The time that the healed cluster has to serve and to agree, in milliseconds.
     pub liveness_ms: u64,
-    /// Permits faults beyond the fault budget. Then the cluster may lose acknowledged writes or stop, and
-    /// the only demand is that no client reads a value that was never written.
+    /// Judges the run from its start as one that has lost writes. After a rollback its two histories must share no position.
     #[serde(default)]
     pub beyond: bool,
     /// The number of other possible disk images that are recovered after each power loss or crash.
@@ -182,9 +177,7 @@ pub struct Plan {
     pub closely: bool,
     /// The faults.
     pub faults: Vec<Fault>,
-    /// The outage after the faults.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub outage: Option<PartialOutage>,
+
     /// The time for which the healed cluster is left alone before its last checks, in hours.
     #[serde(default, skip_serializing_if = "is_default")]
     pub idle_hours: u64,
@@ -315,6 +308,19 @@ impl Plan {
             _ => 0,
         });
         STEPS_PER_REQUEST.saturating_mul(step_ms.max().unwrap_or(0))
+    }
+
+    /// Returns true if no fault strikes while the clients work.
+    pub fn is_calm(&self) -> bool {
+        self.faults.iter().all(|fault| fault.when.is_late())
+    }
+
+    /// Returns the indices of the faults with this trigger.
+    pub fn faults_at(&self, trigger: &Trigger) -> Vec<usize> {
+        let indices = 0..self.faults.len();
+        indices
+            .filter(|it| self.faults[*it].when == *trigger)
+            .collect()
     }
 
     /// Adds a fault that refers to the system group.

@@ -90,6 +90,24 @@ pub enum Release {
     ReceiverSnapshot,
 }
 
+impl LinkModel {
+    /// A link that only delays frames.
+    pub const fn reliable(delay_us_min: u64, delay_us_max: u64) -> Self {
+        LinkModel {
+            delay_us_min,
+            delay_us_max,
+            loss_ppm: 0,
+            duplicate_ppm: 0,
+            detour_ppm: 0,
+            detour_us_max: 0,
+            late_us_max: 0,
+            corrupt_ppm: 0,
+            frame_bytes_max: None,
+            hold: None,
+        }
+    }
+}
+
 impl Release {
     /// All kinds.
     pub const ALL: [Release; 5] = [

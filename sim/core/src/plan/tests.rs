@@ -16,7 +16,11 @@ fn generated_plans_include_runs_without_faults_and_every_kind_of_fault_and_event
     let count = |holds: fn(&Plan) -> bool| plans.iter().filter(|plan| holds(plan)).count();
     // The split and the steps of an operator count as faults, except for the addition of a learner.
     let quiet = count(|plan| {
-        plan.shards == 1 && plan.faults.iter().all(|it| it.what == FaultKind::Learner)
+        plan.shards == 1
+            && plan.faults.iter().all(|it| {
+                it.when.is_late()
+                    || matches!(it.what, FaultKind::Learner | FaultKind::DividedFounders)
+            })
     });
     assert!((150..300).contains(&quiet), "{quiet} without faults");
     let sharded = count(|plan| plan.shards > 1);
@@ -158,7 +162,7 @@ fn an_invalid_plan_is_rejected_with_the_name_of_the_field() {
         let error = Plan::parse(&json.replacen(from, to, 1)).unwrap_err();
         assert!(error.contains(reason), "{error}");
     };
-    refused("\"version\": 1", "\"version\": 2", "`version` is 2");
+    refused("\"version\": 2", "\"version\": 3", "`version` is 3");
     let nodes = format!("\"nodes\": {}", plan.nodes);
     refused(&nodes, "\"nodes\": 0", "`nodes` is 0");
     refused("safety_ms", "safty_ms", "safty_ms");

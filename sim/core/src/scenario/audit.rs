@@ -12,11 +12,11 @@ use sisyphus::{
 use sisyphus_checker::history::History;
 use tokio::time::sleep;
 
-use super::{liveness::replicas, waiting::POLL};
+use super::liveness::replicas;
 use crate::{
     draw::{Stream, draw},
     oracle::{OracleResult, Violation, ablation::counted},
-    world::{World, inspections::unreadable},
+    world::{POLL, World, inspections::unreadable},
 };
 
 /// The past revisions at which stores are read.
@@ -91,7 +91,9 @@ impl World {
                 Ok(answer) => answer,
                 // Compacted since the revision was chosen.
                 Err(_) if at != 0 && at < reader.compacted() => continue,
-                Err(error) if self.may_be_unreadable(node, &error.to_string()) => return Ok(()),
+                Err(QueryError::Machine(error)) if self.may_be_unreadable(node, &error) => {
+                    return Ok(());
+                }
                 Err(error) => return Err(unreadable(node, &error)),
             };
             if revision < agreed {

@@ -123,8 +123,14 @@ impl World {
         tokio::time::sleep(WATCH_START).await;
     }
 
-    /// Tries once to end the alarm that an operator has raised.
+    /// Tries once to end the alarm for space, if an operator has raised it.
     pub(super) async fn end_alarm(self: &Arc<Self>, node: NodeId) {
+        if self
+            .gateway(node)
+            .is_none_or(|it| it.space_alarms().is_empty())
+        {
+            return;
+        }
         let request = pb::AlarmRequest {
             action: pb::alarm_request::AlarmAction::Deactivate.into(),
             ..Default::default()
@@ -141,15 +147,21 @@ impl World {
     ) -> OracleResult {
         let is_final = |status: &Status| {
             is_not_done(status)
-                && (matches!(status.code(), Code::NotFound | Code::ResourceExhausted)
-                    || status.message().contains("lease already exists"))
+                && match status.code() {
+                    Code::NotFound | Code::ResourceExhausted => true,
+                    // An earlier attempt has granted the lease.
+                    Code::FailedPrecondition => {
+                        matches!(request, ApiRequest::LeaseGrant(grant) if grant.id != 0)
+                    }
+                    _ => false,
+                }
         };
         let attempt = || async {
             let node = self.node_in_slot(slot);
             match self.call_last(node, request.clone()).await {
                 Err(status) if !is_final(&status) => {
                     let error = status.message();
-                    self.request_failed(node, error);
+
                     Err(format!("{node} does not respond to `{request}`: {error}"))
                 }
                 _ => Ok(()),

@@ -19,7 +19,7 @@ use crate::{
 const SEARCH_TIME: Duration = Duration::from_secs(2);
 
 /// The time for which a voter may store nothing before that is a finding, in microseconds.
-const LAG_PATIENCE_US: u64 = 5_000_000;
+pub(super) const LAG_PATIENCE_US: u64 = 5_000_000;
 
 /// The faults of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -83,12 +83,20 @@ impl World {
         check_merged(reports, expected)
     }
 
-    /// Checks that one of the nodes in `slots` soon reports a warning, or worse.
-    pub(super) async fn await_warning(&self, slots: &[NodeId], outage: &str) -> OracleResult {
+    /// Checks that some node beside the `absent` ones soon reports a warning, or worse.
+    pub(super) async fn await_warning(
+        &self,
+        absent: &BTreeSet<NodeId>,
+        outage: &str,
+    ) -> OracleResult {
         let deadline = self.deadline() + LAG_PATIENCE_US;
         loop {
-            for slot in slots {
-                let report = self.health_of(self.node_in_slot(*slot)).await;
+            for node in self
+                .node_ids()
+                .into_iter()
+                .filter(|it| !absent.contains(it))
+            {
+                let report = self.health_of(node).await;
                 if report.is_some_and(|it| it.severity > Severity::Ok) {
                     return Ok(());
                 }
@@ -117,7 +125,7 @@ impl World {
         Ok(())
     }
 
-    async fn health_of(&self, node: NodeId) -> Option<HealthReport> {
+    pub(super) async fn health_of(&self, node: NodeId) -> Option<HealthReport> {
         let health =
             |gateway: Gateway, _| async move { gateway.health(ProcessFacts::default()).await };
         // A report waits for the leaders of shards as long as an election may take.

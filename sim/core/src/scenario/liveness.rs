@@ -9,12 +9,12 @@ use sisyphus::{
 };
 use sisyphus_checker::history::{Call, Outcome};
 
-use super::{health::Ailments, partial_heal::LeftOut};
+use super::health::Ailments;
 use crate::{
     client::{CallError, RequestSender, key, outcome_of, request_of},
     draw::{Stream, draw},
     oracle::{OracleResult, Violation, ablation::counted, exchange::Exchange},
-    plan::CLIENTS_MAX,
+    plan::{CLIENTS_MAX, Finale, Trigger},
     world::World,
 };
 
@@ -36,9 +36,13 @@ impl World {
         let limit_ms = DEADLINES_MAX * self.plan.liveness_ms + self.plan.safety_ms;
         let checks = async {
             let verdict = Box::pin(self.clone().heal_and_check()).await;
-            match self.plan.beyond || self.has_lost_writes() {
-                true => Box::pin(self.check_beyond()).await,
-                false => verdict,
+            let is_stuck = verdict.as_ref().is_err_and(|it| it.oracle == "LIVE");
+            if self.is_beyond() || is_stuck && self.lacks_core() {
+                return Box::pin(self.check_beyond()).await;
+            }
+            match verdict? {
+                Some(finale) => Box::pin(self.run_finale(finale)).await,
+                None => Ok(()),
             }
         };
         let limit = Duration::from_millis(limit_ms) + self.idle_time();
@@ -46,28 +50,21 @@ impl World {
         verdict.unwrap_or_else(|_| Err(self.stuck("the final checks do not end")))
     }
 
-    /// Heals a quorum or everything, checks liveness, and audits the result.
-    async fn heal_and_check(self: Arc<Self>) -> OracleResult {
-        let left_out = self.leave_out();
+    /// Heals a core and then everything, checks liveness, and audits the result. Returns the finale, if that is due.
+    async fn heal_and_check(self: Arc<Self>) -> Result<Option<Finale>, Violation> {
+        for index in self.plan.faults_at(&Trigger::Healing) {
+            self.inject_late(index);
+        }
+        let outage = self.choose_core();
         self.end_buggify();
-        self.heal(left_out.as_ref().map_or(&[], LeftOut::faults));
+        self.heal(&outage.faults);
         let healed_us = self.now_us();
         if self.is_beyond() {
-            return Ok(());
+            return Ok(None);
         }
         self.restart_removed();
-        if let Some(left_out) = left_out {
-            let served = async {
-                self.check_service(Some(&left_out)).await?;
-                Box::pin(self.check_core(&left_out)).await
-            };
-            let verdict = served.await;
-            // A change of members that was on its way may have given a group's majority to those nodes.
-            let is_owed = self.has_failed() || self.has_core_beside(&left_out.nodes);
-            self.let_in(&left_out);
-            verdict.or_else(|violation| if is_owed { Err(violation) } else { Ok(()) })?;
-        }
-        self.check_service(None).await?;
+        Box::pin(self.check_core(outage)).await?;
+        self.check_service(|_| true).await?;
         let deadline = self.deadline();
         // A server may have found its drive damaged only when it was asked.
         self.await_settled_members(deadline).await?;
@@ -82,18 +79,18 @@ impl World {
             });
             let last = self.read_all(self.deadline()).await?;
             self.await_agreement(self.deadline()).await?;
-            return self.check_history(&last);
+            return self.check_history(&last).map(|()| None);
         }
-        counted(self.await_backup(healed_us).await)?;
+        counted(self.backups.await_backup(healed_us).await)?;
         counted(Box::pin(self.check_shard_archive()).await)?;
-        Box::pin(self.check_outage()).await?;
+        Box::pin(self.check_outages()).await?;
         Box::pin(self.check_health(&Ailments::default())).await?;
         self.finish_calls().await?;
         self.check_admission().await?;
-        self.check_redis().await?;
+        self.redis.check().await?;
         if self.plan.idle_hours > 0 {
             self.stay_idle().await?;
-            self.check_service(None).await?;
+            self.check_service(|_| true).await?;
             self.finish_calls().await?;
         }
         self.check_skewed_load().await?;
@@ -102,75 +99,44 @@ impl World {
         self.await_agreement(deadline).await?;
         counted(self.inspect().await)?;
         let last = self.read_all(deadline).await?;
-        self.check_redis_logins().await?;
+        self.redis.check_logins().await?;
         // Meanwhile a node may have proposed an entry of its own.
         self.await_agreement(self.deadline()).await?;
         self.check_history(&last)?;
         let alarms = self.corruption_alarms();
         counted(self.audit().await)?;
+
         // The finales count every node as a voter.
         let voters = self.agreed_roster().membership.voters;
         let do_all_vote = self.node_ids().iter().all(|node| voters.contains(node));
-        match self.plan.finale.filter(|_| do_all_vote) {
-            Some(finale) => Box::pin(self.run_finale(finale)).await,
-            None => Box::pin(self.check_restart(alarms)).await,
+        let finale = self.plan.finale.filter(|_| do_all_vote);
+        if finale.is_none() {
+            Box::pin(self.check_restart(alarms)).await?;
         }
+        Ok(finale)
     }
 
-    /// Checks that every node that was not left out takes a write before the deadline.
+    /// Checks that the nodes that are asked take a write before the deadline.
     pub(super) async fn check_service(
         self: &Arc<Self>,
-        left_out: Option<&LeftOut>,
+        is_asked: impl Fn(NodeId) -> bool,
     ) -> OracleResult {
         let deadline = self.deadline();
         self.await_settled_members(deadline).await?;
-        for slot in self.slots_without(left_out) {
-            self.write_on(slot, deadline).await?;
+        let mut slots = self.slots();
+        slots.retain(|slot| is_asked(self.node_in_slot(*slot)));
+        for slot in &slots {
+            self.write_on(*slot, deadline).await?;
         }
-        self.check_features(&self.slots_without(left_out)).await?;
-        Ok(())
-    }
-
-    /// Checks a cluster that may have lost writes. Every value must have been written at some time. If its disks work, each voter must
-    /// take a write. One whose first start the others have forgotten belongs to another cluster, and needs an operator.
-    async fn check_beyond(self: &Arc<Self>) -> OracleResult {
-        let is_whole = |node: &NodeId| self.drive(*node).damaged().is_empty();
-        let is_owed = || {
-            self.node_ids().iter().all(is_whole)
-                && self.plan.backups.is_none()
-                && !self.is_changing_members()
-        };
-        let (deadline, voters) = (self.deadline(), self.agreed_roster().membership.voters);
-        for slot in self.slots() {
-            // The history that survives may lack a learner.
-            if is_owed() && voters.contains(&self.node_in_slot(slot)) {
-                let verdict = self.write_on(slot, deadline).await;
-                let node = self.node_in_slot(slot);
-                let is_forgotten =
-                    self.knows_directory(node, node) && !self.is_known_everywhere(node);
-                if is_owed() && !is_forgotten {
-                    verdict?;
-                }
-            }
-        }
-        for number in 0..self.plan.workload.keys {
-            for slot in self.slots() {
-                let call = Call::Get { key: key(number) };
-                // A missing reply is not a wrong one.
-                let _ = self.send_last(slot, &call).await;
-            }
-        }
-        let events = self.recorder.events();
-        self.ask_oracles(|oracles| oracles.check_values(&events))
+        self.check_features(&slots).await
     }
 
     /// Waits until every lost machine is replaced and no membership change is in progress.
     async fn await_settled_members(&self, deadline: u64) -> OracleResult {
-        while self.is_changing_members() {
-            self.pause_owed(deadline, "the membership change did not complete")
-                .await?;
-        }
-        Ok(())
+        self.await_owed(deadline, "the membership change did not complete", || {
+            !self.is_changing_members()
+        })
+        .await
     }
 
     /// Checks that a write through the node in `slot` succeeds before the deadline.
@@ -184,8 +150,7 @@ impl World {
         outcome.map(|_| ())
     }
 
-    /// Repeats a request until the node in `slot` replies or the deadline passes. A node that reports damaged
-    /// data is replaced meanwhile.
+    /// Repeats a request until the node in `slot` replies or the deadline passes.
     async fn insist(
         self: &Arc<Self>,
         slot: NodeId,
@@ -201,17 +166,14 @@ impl World {
                     Ok(outcome) => return Ok(outcome),
                     Err(error) => error.to_string(),
                 };
-                self.request_failed(node, &error);
-                if error.contains("space exceeded") {
-                    self.end_alarm(node).await;
-                }
+                self.end_alarm(node).await;
                 Err(format!("{node} does not respond to `{call}`: {error}"))
             }
         };
         self.retry(deadline, attempt).await
     }
 
-    async fn send_last(&self, node: NodeId, call: &Call) -> Result<Outcome, CallError> {
+    pub(super) async fn send_last(&self, node: NodeId, call: &Call) -> Result<Outcome, CallError> {
         let op = self
             .recorder
             .invoke(LAST_CLIENT, self.now_us(), call.clone());
@@ -301,15 +263,6 @@ impl World {
         Ok(last)
     }
 
-    /// Checks that no server has failed.
-    pub(super) fn check_servers(&self) -> OracleResult {
-        if let Some(violation) = self.violation() {
-            return Err(violation);
-        }
-        let mut failures = self.servers().filter_map(|it| self.unexcused_failure(&it));
-        failures.next().map_or(Ok(()), Err)
-    }
-
     /// Returns the processes of the members that run.
     pub(crate) fn servers(&self) -> impl Iterator<Item = Node> {
         let nodes = self.node_ids().into_iter();
@@ -321,7 +274,7 @@ impl World {
     }
 
     /// Returns the Raft status of all replicas, a new line for each group.
-    pub(super) fn status_line(&self) -> String {
+    pub(crate) fn status_line(&self) -> String {
         let statuses = self.statuses();
         let mut groups = BTreeMap::<ShardId, Vec<String>>::new();
         for (node, replica) in replicas(&statuses) {

@@ -2,33 +2,33 @@
 //!
 //! 1. **Safety**: clients work while faults strike. The oracles check every event and every reply. After a disaster
 //!    the phase continues with another cluster.
-//! 2. **Healing**: all faults end, or those of a quorum alone ([`partial_heal`]).
-//!    That quorum must then write to every shard, execute a transaction, list and watch.
+//! 2. **Healing**: the faults of a [core](self::core) end, and the others stay. The core must serve. Then all faults end.
 //! 3. **Liveness** ([`liveness`]): within a bound the cluster takes a write on every node and all replicas agree.
 //!    Every stream and every blocking call makes progress ([`calls`]), and the shards get their replicas ([`placement`]).
-//!    In some runs it then has an [outage](outages) or a [skewed load](skew), or is [idle](idle_hours).
+//!    Further faults may strike the settled cluster ([`outages`]). Then it may have a [skewed load](skew), or be [idle](idle_hours).
 //!    The [health] reports show each outage, and nothing after it. The [archive of shards](shard_archive) is restored.
 //! 4. **Audit** ([`audit`]): final reads, the history of all clients, and the contents and files of every store.
-//! 5. **Restart** of all nodes, which must change nothing ([`restart`]). In some runs a **finale** ([`finale`]) takes its place: a
-//!    fault beyond the budget, with a demand of its own.
+//! 5. **Restart** of all nodes, which must change nothing ([`restart`]). In some runs a **finale** ([`finale`]) takes its place.
 //!
-//! [`waiting`] bounds the waits after the faults.
+//! A cluster that has lost writes or a majority for good owes less ([`beyond`]). [`requests`] has the requests of all checks.
 
 mod audit;
+mod beyond;
 mod calls;
+mod core;
 mod finale;
 mod health;
 mod idle_hours;
 mod liveness;
 mod outages;
-mod partial_heal;
+
 mod placement;
 mod quorum_outages;
+mod requests;
 mod restart;
 mod scarce_space;
 mod shard_archive;
 mod skew;
-mod waiting;
 
 use std::{sync::Arc, time::Duration};
 
@@ -56,7 +56,7 @@ pub async fn run(plan: &Plan, notes: Notes, oracles: Box<dyn Oracles>) -> RunOut
     let mut world = World::new(plan.clone(), notes, oracles, |world, number, operations| {
         Box::pin(SimClient::new(world, number).run_burst(operations))
     });
-    world.crowd_place().await;
+    world.backups.crowd_place().await;
     world.start();
     world.note_phase("safety");
     let verdict = loop {
@@ -65,7 +65,7 @@ pub async fn run(plan: &Plan, notes: Notes, oracles: Box<dyn Oracles>) -> RunOut
             disaster = world.await_disaster() => Some(disaster),
             () = world.run_clients() => None,
         };
-        let Some(disaster) = disaster.filter(|_| !world.has_lost_writes()) else {
+        let Some(disaster) = disaster.filter(|_| !world.is_beyond()) else {
             world.note_phase("liveness");
             let judge = world.client_machine(liveness::LAST_CLIENT);
             let verdict = judge.spawn(world.clone().judge()).await;

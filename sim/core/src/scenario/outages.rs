@@ -1,24 +1,20 @@
-//! Outages: one link, one node or the majority of one shard stays away from a healed cluster. Whatever does not need it must work.
+//! Faults that strike the settled cluster, one at a time. Whatever does not need the struck part must work.
 //!
-//! `PartialOutage` lists the demands. `scarce_space` has the outage of disk space, and `quorum_outages` those that threaten the system
-//! group. Each node's health report must name the dead node or the lost shard (`health`).
+//! | fault | demand |
+//! |---|---|
+//! | a data shard is cut everywhere | the keys of the other shards, their watches, transactions on them, and leases |
+//! | the system group is cut everywhere | the data shards come to keep their leaders (`quorum_outages`) |
+//! | the disks of a shard's majority are crowded | it takes no puts, and those nodes get no replica (`scarce_space`) |
+//! | a clone starts | it exits |
+//! | any other | that of the [core](super::core). The replicas of a dead node are rebuilt, and no other voter is removed |
+//!
+//! Each node's health report must name the dead node or the lost shard (`health`).
 
-use std::{
-    collections::BTreeSet,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use bytes::Bytes;
 use sisyphus::{
     gateway::{Consistency, Gateway, GatewayError, PlacementCommand, RequestContext, SHARD},
-    machine::{
-        Caller, Compare, KeyRange, KeyValue, Op, OpResult, Query, Refusal, Relation,
-        ShardPlacement, SlotMap, Target, Txn, WatchSet,
-    },
+    machine::{Caller, KeyRange, Op, ShardPlacement, Txn, WatchSet},
     rng::Rng,
     rpc::proto::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest},
     types::{NodeId, ShardId},
@@ -29,13 +25,13 @@ use super::health::Ailments;
 use crate::{
     api::ApiRequest,
     draw::{Stream, draw},
-    oracle::{OracleResult, Violation},
-    plan::PartialOutage,
+    oracle::OracleResult,
+    plan::{FaultKind, Trigger},
     workbench::as_process,
-    world::{NO_FAULT, World},
+    world::{POLL, World},
 };
 
-/// The choice of the link or the shard.
+/// The choices of the checks.
 const OUTAGE: Stream = Stream::new("outage");
 
 /// The time for which an outage lasts before the first request, in election timeouts.
@@ -52,148 +48,59 @@ const FIRST_LEASE: i64 = 7_000_000;
 const DOWN_TIMEOUTS: u64 = 20;
 
 impl World {
-    /// Checks the services during the outage of the plan, if all members are intact.
-    pub(super) async fn check_outage(self: &Arc<Self>) -> OracleResult {
-        let Some(outage) = self.plan.outage else {
-            return Ok(());
-        };
-        let (all, voters) = (self.node_ids(), self.agreed_roster().membership.voters);
-        let nodes = Vec::from_iter(all.iter().copied().filter(|it| voters.contains(it)));
-        let rng = &mut draw(self.plan.seed, OUTAGE, 0);
-        match outage {
-            _ if !self.may_leave_out_minority(&BTreeSet::from_iter(all.clone())) => Ok(()),
-            PartialOutage::Link if nodes.len() >= 3 => self.check_cut_link(all, rng).await,
-            PartialOutage::Shard if nodes.len() >= 2 && self.data_shards().len() >= 3 => {
-                self.check_lost_shard(&nodes, rng).await
+    /// Injects the faults that wait for the settled cluster, if all members are intact, and checks the services during each.
+    pub(super) async fn check_outages(self: &Arc<Self>) -> OracleResult {
+        for index in self.plan.faults_at(&Trigger::Settled) {
+            if !self.may_leave_out_minority(&BTreeSet::from_iter(self.node_ids())) {
+                break;
             }
-            PartialOutage::Node if !self.data_shards().is_empty() => {
-                self.check_dead_node(nodes, rng).await
-            }
-            PartialOutage::Space if !self.data_shards().is_empty() => {
-                self.check_scarce_space(&nodes, rng).await
-            }
-            PartialOutage::SystemGroup if !self.data_shards().is_empty() => {
-                self.check_lost_system_group(&nodes, rng).await
-            }
-            PartialOutage::BeforeRemoval if nodes.len() == 3 => {
-                self.check_hasty_removal(nodes, rng).await
-            }
-            PartialOutage::Clone if nodes.len() >= 2 => {
-                let check =
-                    Arc::clone(self).check_clone_exits(*rng.pick(&nodes), rng.fork("clone"));
-                as_process(Box::pin(check)).await
-            }
-            PartialOutage::DividedFounders => {
-                as_process(Box::pin(Arc::clone(self).check_divided_founders())).await
-            }
-            _ => Ok(()),
+            // The version rises only once all members have heard each other.
+            self.await_version().await?;
+            let nodes = self.inject_late(index);
+            let verdict = Box::pin(self.check_outage(index, &nodes)).await;
+            self.end_fault(index);
+            verdict?;
+            self.check_service(|_| true).await?;
+            self.await_placement().await?;
         }
-    }
-
-    /// Checks writes to every shard, lists and watches, at each node that reaches the leader of the system group.
-    async fn check_cut_link(
-        self: &Arc<Self>,
-        mut nodes: Vec<NodeId>,
-        rng: &mut Rng,
-    ) -> OracleResult {
-        let ends = [(); 2].map(|()| nodes.swap_remove(rng.below(nodes.len() as u64) as usize));
-        let links = [(ends[0], ends[1]), (ends[1], ends[0])];
-        // Earlier versions relay nothing, and the version rises only once all members have heard each other.
-        self.await_version().await?;
-        let (cut, outage) = match rng.chance(0.5) {
-            true => (
-                &links[..],
-                format!("the link between {} and {} is cut", ends[0], ends[1]),
-            ),
-            false => (
-                &links[..1],
-                format!("{} does not hear {}", ends[1], ends[0]),
-            ),
-        };
-        cut.iter().for_each(|(from, to)| self.net.cut(*from, *to));
-        self.begin_outage(&outage).await;
-        for node in nodes.into_iter().chain(ends) {
-            let is_excused = || {
-                let leader = self.group(SHARD, |group| group.leader());
-                leader.is_some_and(|leader| links.contains(&(node, leader)))
-            };
-            if is_excused() {
-                continue;
-            }
-            let served = self.check_all_keys(node, &outage).await;
-            served.or_else(|violation| is_excused().then_some(()).ok_or(violation))?;
-        }
-        cut.iter().for_each(|(from, to)| self.net.mend(*from, *to));
-        self.saw("a cluster served while a link stayed cut");
         Ok(())
     }
 
-    pub(super) async fn check_all_keys(
-        self: &Arc<Self>,
-        node: NodeId,
-        outage: &str,
-    ) -> OracleResult {
-        for shard in self.final_map().all().iter() {
-            self.owe_write(node, &[shard], outage).await?;
-        }
-        self.check_both_branches(node, outage).await?;
-        let list = |gateway: Gateway, context: RequestContext| async move {
-            let query = Query::of(KeyRange::all());
-            let read = gateway.query(query, Consistency::Linearizable, &context);
-            let revision = read.await?.revision;
-            let events = gateway.event_reader(&Caller::Cluster)?;
-            while events.resolved() < revision {
-                sleep(super::waiting::POLL).await;
+    /// Checks the services during the fault with this index, which has struck `nodes`.
+    async fn check_outage(self: &Arc<Self>, index: usize, nodes: &[NodeId]) -> OracleResult {
+        let rng = &mut draw(self.plan.seed, OUTAGE, 0);
+        let (shard, shards) = (self.shard_of(index), self.data_shards().len());
+        let is_everywhere = nodes.len() >= 2 && nodes.len() == self.node_ids().len();
+        match (&self.plan.faults[index].what, nodes) {
+            (FaultKind::ShardCut { .. }, _) if is_everywhere && shard == SHARD && shards > 0 => {
+                self.check_lost_system_group(index, rng).await
             }
-            Ok(())
-        };
-        let what = format!("while {outage}, {node} does not list and watch all keys");
-        self.owe(node, &what, list).await
-    }
-
-    /// Checks that a transaction reads the present version of a key, although its other branch names an earlier one.
-    async fn check_both_branches(self: &Arc<Self>, node: NodeId, outage: &str) -> OracleResult {
-        let key = self.key_in(ShardId(1));
-        let is_outdated = Arc::new(AtomicBool::new(false));
-        let read = |gateway: Gateway, context: RequestContext| {
-            let key = key.clone();
-            let is_outdated = is_outdated.clone();
-            async move {
-                let put = Txn::of(Op::put(key.clone(), "written".into()));
-                let written = gateway.transact(put, &context).await?.reply.revision;
-                let present = Query::of(KeyRange::single(key.clone()));
-                let earlier = Query {
-                    revision: written - 1,
-                    ..present.clone()
-                };
-                let txn = Txn {
-                    compares: vec![Compare::of(key, Relation::Equal, Target::ModRevision(0))],
-                    success: vec![Op::Range(earlier)],
-                    failure: vec![Op::Range(present)],
-                };
-                let results = gateway.transact(txn, &context).await?.reply.results;
-                let is_present = |kv: &KeyValue| kv.mod_revision >= written;
-                let is_right = matches!(&results[..], [OpResult::Range(page)] if page.kvs.iter().any(is_present));
-                is_outdated.fetch_or(!is_right, Relaxed);
-                Ok(())
+            (FaultKind::ShardCut { .. }, _) if is_everywhere && shards >= 3 => {
+                self.check_lost_shard(index, rng).await
             }
-        };
-        let what = format!("while {outage}, {node} executes no transaction with two branches");
-        self.owe(node, &what, read).await?;
-        match is_outdated.load(Relaxed) {
-            true => Err(Violation::new(
-                "LIN",
-                format!("a transaction at {node} has missed the write before it"),
-            )),
-            false => Ok(()),
+            (FaultKind::Crowd { .. }, _) if shard != SHARD => {
+                self.check_scarce_space(index, nodes, rng).await
+            }
+            (FaultKind::Clone { .. }, [node]) if self.node_ids().len() >= 2 => {
+                as_process(Box::pin(
+                    self.clone().check_clone_exits(*node, rng.fork("clone")),
+                ))
+                .await
+            }
+            (FaultKind::Crash { .. }, [dead]) if self.has_core_beside(&[*dead].into()) => {
+                self.try_hasty_removal(*dead, rng).await;
+                self.check_rebuild(*dead).await?;
+                self.check_core(self.choose_core()).await
+            }
+            _ => self.check_core(self.choose_core()).await,
         }
     }
 
     /// Checks writes, watches, transactions, leases and readiness beside a shard whose replicas do not reach each other.
-    async fn check_lost_shard(self: &Arc<Self>, nodes: &[NodeId], rng: &mut Rng) -> OracleResult {
+    async fn check_lost_shard(self: &Arc<Self>, fault: usize, rng: &mut Rng) -> OracleResult {
+        let lost = self.shard_of(fault);
         let mut shards = self.data_shards();
-        let lost = shards.swap_remove(rng.below(shards.len() as u64) as usize);
-        self.cut_shard(NO_FAULT, lost, nodes);
+        shards.retain(|shard| *shard != lost);
         let outage = format!("{lost} has no majority");
         self.begin_outage(&outage).await;
         let slot = *rng.pick(&self.slots());
@@ -227,15 +134,16 @@ impl World {
         })
         .await?;
         self.saw("a cluster served while a shard had no majority");
-        self.end_leases_during_return(lost, slot).await
+        self.end_leases_during_return(fault, slot).await
     }
 
     /// Mends a lost shard, and ends leases whose grants it has missed while it catches up with them.
     async fn end_leases_during_return(
         self: &Arc<Self>,
-        lost: ShardId,
+        fault: usize,
         slot: NodeId,
     ) -> OracleResult {
+        let lost = self.shard_of(fault);
         let ids = (FIRST_LEASE..).skip(LEASES).take(LEASES);
         for id in ids.clone() {
             let grant = ApiRequest::LeaseGrant(LeaseGrantRequest { ttl: 1_000, id });
@@ -243,12 +151,11 @@ impl World {
         }
         let executed = || self.group(lost, |group| group.executed);
         let before = executed();
-        self.mend_shard(NO_FAULT);
+        self.end_fault(fault);
         // A shard with one replica has missed nothing.
         let until_us = self.now_us() + DOWN_TIMEOUTS * self.plan.election_ms() * 1_000;
-        while executed() == before && self.now_us() < until_us {
-            sleep(super::waiting::POLL).await;
-        }
+        self.until(|| executed() != before || self.now_us() >= until_us)
+            .await;
         for id in ids {
             let revoke = ApiRequest::LeaseRevoke(LeaseRevokeRequest { id });
             self.insist_on_call(slot, revoke).await?;
@@ -280,7 +187,7 @@ impl World {
                             return Ok(());
                         }
                     }
-                    sleep(super::waiting::POLL).await;
+                    sleep(POLL).await;
                 }
                 Err(GatewayError::Unavailable("the watch has ended".into()))
             }
@@ -290,17 +197,15 @@ impl World {
     }
 
     /// Checks that the replicas of a node that stays dead are rebuilt on the others, if those are enough.
-    async fn check_dead_node(
-        self: &Arc<Self>,
-        mut nodes: Vec<NodeId>,
-        rng: &mut Rng,
-    ) -> OracleResult {
-        let dead = nodes.swap_remove(rng.below(nodes.len() as u64) as usize);
+    async fn check_rebuild(self: &Arc<Self>, dead: NodeId) -> OracleResult {
+        let mut nodes = self.agreed_roster().membership.voters;
+        let is_voter = nodes.remove(&dead);
+        let nodes = Vec::from_iter(nodes);
         let has_room = |placement: ShardPlacement| {
             let storing = nodes.iter().filter(|id| !placement.drained().contains(id));
             storing.count() >= placement.replicas().into()
         };
-        if !self.placement().is_some_and(has_room) {
+        if !is_voter || !self.placement().is_some_and(has_room) {
             return Ok(());
         }
         let rebuild_after = |seconds| {
@@ -309,10 +214,9 @@ impl World {
                 gateway.placement_after(command, &context).await.map(drop)
             }
         };
+        let had_voted = self.group(SHARD, |group| group.membership.is_voter(dead));
         let what = "the time until a rebuild cannot be set";
         self.owe(nodes[0], what, rebuild_after(1)).await?;
-        let had_voted = self.group(SHARD, |group| group.membership.is_voter(dead));
-        self.hold_down(dead);
         let outage = format!("{dead} is dead");
         self.begin_outage(&outage).await;
         sleep(Duration::from_millis(
@@ -325,25 +229,24 @@ impl World {
         })
         .await?;
         for shard in self.data_shards() {
-            let deadline = self.deadline();
-            while self.group(shard, |group| group.membership.contains(dead)) {
-                let what = format!("while {outage}, its replica of {shard} is not rebuilt");
-                self.pause_owed(deadline, what).await?;
-            }
+            let what = format!("while {outage}, its replica of {shard} is not rebuilt");
+            self.await_owed(self.deadline(), what, || {
+                !self.group(shard, |group| group.membership.contains(dead))
+            })
+            .await?;
         }
         self.saw("the replicas of a dead node were rebuilt");
-        let deadline = self.deadline();
         let system = || self.group(SHARD, |group| group.membership.clone());
-        while system().is_voter(dead) && !system().standbys().is_empty() {
-            let what = format!("while {outage}, no standby takes its place in shard 0");
-            self.pause_owed(deadline, what).await?;
-        }
+        let what = format!("while {outage}, no standby takes its place in shard 0");
+        self.await_owed(self.deadline(), what, || {
+            !system().is_voter(dead) || system().standbys().is_empty()
+        })
+        .await?;
         if had_voted && system().is_standby(dead) {
             self.saw("a standby replaced a dead voter of shard 0");
         }
-        self.release(dead);
-        self.owe(nodes[0], what, rebuild_after(0)).await?;
-        self.await_placement().await
+        self.owe(nodes[0], "the rebuilds cannot be ended", rebuild_after(0))
+            .await
     }
 
     /// Waits until the cluster has noticed an outage.
@@ -353,78 +256,5 @@ impl World {
             SETTLING_TIMEOUTS * self.plan.election_ms(),
         ))
         .await;
-    }
-
-    /// Checks that `node` takes a transaction with a key of each of these shards.
-    pub(super) async fn owe_write(
-        self: &Arc<Self>,
-        node: NodeId,
-        shards: &[ShardId],
-        outage: &str,
-    ) -> OracleResult {
-        let put = |shard: &ShardId| Op::put(self.key_in(*shard), "written".into());
-        let txn = Txn {
-            success: shards.iter().map(put).collect(),
-            ..Txn::default()
-        };
-        let names = Vec::from_iter(shards.iter().map(ShardId::to_string)).join(" and ");
-        let what = format!("while {outage}, {node} does not write keys of {names}");
-        self.owe_txn(node, &txn, &what).await
-    }
-
-    /// Checks that `node` takes a transaction. `what` is the complaint otherwise.
-    pub(super) async fn owe_txn(
-        self: &Arc<Self>,
-        node: NodeId,
-        txn: &Txn,
-        what: &str,
-    ) -> OracleResult {
-        let write = |gateway: Gateway, context: RequestContext| {
-            let txn = txn.clone();
-            async move { gateway.transact(txn, &context).await.map(drop) }
-        };
-        self.owe(node, what, write).await
-    }
-
-    /// Repeats a request at `node` until it is executed.
-    pub(super) async fn owe<F>(
-        self: &Arc<Self>,
-        node: NodeId,
-        what: &str,
-        request: impl Fn(Gateway, RequestContext) -> F,
-    ) -> OracleResult
-    where
-        F: Future<Output = Result<(), GatewayError>> + Send + 'static,
-    {
-        let attempt = || async {
-            let result = self.ask_gateway(node, self.patience(), &request).await;
-            if let Some(Err(GatewayError::Refused(Refusal::NoSpace))) = result {
-                self.end_alarm(node).await;
-            }
-            let result = result.ok_or_else(|| format!("{what}: no response"))?;
-            result.map_err(|error| format!("{what}: {error}"))
-        };
-        self.retry(self.deadline(), attempt).await
-    }
-
-    /// Returns a key that a data shard has after the split.
-    pub(super) fn key_in(&self, shard: ShardId) -> Bytes {
-        let [key] = self.keys_in(shard, "%outage");
-        key
-    }
-
-    /// Returns several such keys with a prefix.
-    pub(super) fn keys_in<const N: usize>(&self, shard: ShardId, prefix: &str) -> [Bytes; N] {
-        // A split into fewer shards may have ended since the caller chose this one.
-        let map = Some(self.final_map()).filter(|map| map.all().contains(shard));
-        let map = map.unwrap_or_else(|| SlotMap::new(self.plan.shards));
-        let keys = (0_u64..).map(|number| Bytes::from(format!("{prefix}{number}")));
-        let mut keys = keys.filter(|key| map.shard_of(key) == shard);
-        std::array::from_fn(|_| keys.next().expect("every shard has slots"))
-    }
-
-    /// Returns the slots of a cluster whose splits are complete. Without a split, any keys will do.
-    pub(super) fn final_map(&self) -> SlotMap {
-        (self.slot_map()).unwrap_or_else(|| SlotMap::new(self.plan.shards))
     }
 }

@@ -44,7 +44,7 @@ impl World {
     /// Waits until the operators are done, a split is complete, and every shard has its replicas and no others.
     pub(super) async fn await_placement(&self) -> OracleResult {
         self.await_shards("an operator's request is not accepted", || {
-            !self.is_operating()
+            !self.shards.is_operating()
         })
         .await?;
         self.await_shards("the split does not complete", || {
@@ -72,7 +72,7 @@ impl World {
         if self.plan.faults.iter().any(|fault| is_placed(&fault.what))
             || draw(self.plan.seed, BALANCED, 0).chance(BALANCED_SHARE)
         {
-            let may_be_pinned = !self.are_moves_undone();
+            let may_be_pinned = !self.shards.are_moves_undone();
             let is_even = |it: Distribution| it.is_complete() && it.is_even(may_be_pinned);
             let what = "the replicas and leaders are not spread evenly";
             self.await_shards(what, || self.distribution().is_some_and(is_even))
@@ -133,11 +133,10 @@ impl World {
 
     /// Waits for a state, during which the members may be replaced. Errors: `what` is still so at the deadline.
     async fn await_shards(&self, what: &str, is_reached: impl Fn() -> bool) -> OracleResult {
-        let deadline = self.deadline();
-        while self.is_changing_members() || !is_reached() {
-            self.pause_owed(deadline, what).await?;
-        }
-        Ok(())
+        self.await_owed(self.deadline(), what, || {
+            !self.is_changing_members() && is_reached()
+        })
+        .await
     }
 
     /// Looks at all members. `None` unless each replica has a leader, and the nodes with replicas of its shard as voters.

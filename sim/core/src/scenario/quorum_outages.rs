@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use crate::{
     oracle::{OracleResult, Violation},
-    world::{NO_FAULT, World},
+    world::World,
 };
 
 /// The number of election timeouts for which a data shard must keep a leader without the system group, and within which it must do so.
@@ -23,11 +23,11 @@ impl World {
     /// Checks that a data shard stops changing its leader while the system group has none, and that all nodes serve afterwards.
     pub(super) async fn check_lost_system_group(
         self: &Arc<Self>,
-        nodes: &[NodeId],
+        fault: usize,
         rng: &mut Rng,
     ) -> OracleResult {
         let shard = *rng.pick(&self.data_shards());
-        self.cut_shard(NO_FAULT, SHARD, nodes);
+
         let outage = format!("{SHARD} has no majority");
         self.begin_outage(&outage).await;
         if !self.comes_to_keep_leader(shard).await {
@@ -35,9 +35,9 @@ impl World {
             return Err(Violation::new("LIVE", what));
         }
         self.saw("a shard kept its leader while shard 0 had none");
-        self.mend_shard(NO_FAULT);
-        for node in nodes {
-            self.check_all_keys(*node, "shard 0 has a majority again")
+        self.end_fault(fault);
+        for node in self.node_ids() {
+            self.check_all_keys(node, "shard 0 has a majority again")
                 .await?;
         }
         Ok(())
@@ -58,24 +58,18 @@ impl World {
         false
     }
 
-    /// Checks that two of three nodes keep serving, although the removal of one is requested just after the third has died.
-    pub(super) async fn check_hasty_removal(
-        self: &Arc<Self>,
-        mut nodes: Vec<NodeId>,
-        rng: &mut Rng,
-    ) -> OracleResult {
-        let [dead, removed, asked] =
-            [(); 3].map(|()| nodes.swap_remove(rng.below(nodes.len() as u64) as usize));
-        self.hold_down(dead);
+    /// Asks for the removal of one of three voters, just after another one has died. The two have to keep serving.
+    pub(super) async fn try_hasty_removal(&self, dead: NodeId, rng: &mut Rng) {
+        let mut voters = self.agreed_roster().membership.voters;
+        if !voters.remove(&dead) || voters.len() != 2 {
+            return;
+        }
+        let others = Vec::from_iter(voters);
         // Its last frames arrive meanwhile.
         sleep(Duration::from_millis(self.plan.election_ms() / 2)).await;
-        self.send_command(asked, &AdminCommand::Remove(removed))
-            .await;
-        let outage = format!("{dead} has died just before the request to remove {removed}");
-        self.begin_outage(&outage).await;
-        self.check_all_keys(asked, &outage).await?;
-        self.saw("a removal was refused just after the death of a voter");
-        self.release(dead);
-        self.check_all_keys(dead, "all nodes run again").await
+        let order = AdminCommand::Remove(*rng.pick(&others));
+        if let Some(Err(_)) = self.send_command(*rng.pick(&others), &order).await {
+            self.saw("a removal was refused just after the death of a voter");
+        }
     }
 }

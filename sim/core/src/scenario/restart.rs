@@ -25,7 +25,7 @@ impl World {
     pub(super) async fn check_restart(self: &Arc<Self>, alarms: BTreeSet<NodeId>) -> OracleResult {
         self.tell("restart", || "all nodes start again".to_owned());
         self.restart(&self.node_ids());
-        self.check_service(None).await?;
+        self.check_service(|_| true).await?;
         let deadline = self.deadline();
         while let Some((node, mark)) = self.first_mark() {
             let what = format!("{node} keeps the mark `{mark}` after a restart");

@@ -22,20 +22,21 @@ impl World {
     /// Checks that such a shard takes no put of any kind, and that the nodes without space get no replica.
     pub(super) async fn check_scarce_space(
         self: &Arc<Self>,
-        nodes: &[NodeId],
+        fault: usize,
+        full: &[NodeId],
         rng: &mut Rng,
     ) -> OracleResult {
-        let shards = self.data_shards();
-        let shard = *rng.pick(&shards);
-        let other = *rng.pick(&shards);
+        let nodes = &Vec::from_iter(self.agreed_roster().membership.voters);
+        let (shard, other) = (self.shard_of(fault), *rng.pick(&self.data_shards()));
         let voters = self.group(shard, |group| group.membership.voters.clone());
-        let full = BTreeSet::from_iter(voters.iter().copied().take(voters.len() / 2 + 1));
-        let free_bytes = self.plan.limits.disk_reserve_bytes / 2;
+        let full = BTreeSet::from_iter(full.iter().copied());
+        if 2 * voters.intersection(&full).count() <= voters.len() {
+            return Ok(());
+        }
         self.tell("outage", || {
             format!("most disks of {shard} are nearly full")
         });
-        full.iter()
-            .for_each(|node| self.drive(*node).crowd(Some(free_bytes)));
+
         sleep(NOTICE).await;
 
         let before = self.replicas_on(&full);
@@ -75,11 +76,10 @@ impl World {
             self.owe(*node, "a drain cannot be ended", drain(false))
                 .await?;
         }
-        full.iter().for_each(|node| self.drive(*node).crowd(None));
+        self.end_fault(fault);
         self.saw("a shard without space refused puts");
         self.owe_write(nodes[0], &[shard], "the disks have space again")
-            .await?;
-        self.await_placement().await
+            .await
     }
 
     /// Returns the replicas that are placed on these nodes.

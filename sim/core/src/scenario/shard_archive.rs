@@ -46,6 +46,6 @@ impl World {
             self.insist_on_call(slot, ApiRequest::Put(put)).await?;
         }
         sleep(Duration::from_millis(backups.every_ms / 4)).await;
-        Box::pin(self.replay_archive()).await
+        Box::pin(self.backups.replay_archive()).await
     }
 }

@@ -6,7 +6,7 @@ use sisyphus::{
         Command, Compare, Expiry, KeyRange, KeyValue, Op, OpResult, Page, RangeEnd, Relation,
         Reply, Request, Target, Txn,
     },
-    types::RequestId,
+    types::{RequestId, Revision},
 };
 
 /// The maximum number of bytes shown of a key or value.
@@ -29,6 +29,14 @@ pub(super) fn describe_entry(data: &Bytes) -> (String, Option<String>) {
             command.id.map(request_name),
         ),
         Err(_) => (format!("{} bytes", data.len()), None),
+    }
+}
+
+/// Returns the revision before which an entry compacts the history; `None` for any other entry.
+pub(super) fn compaction_in(data: &Bytes) -> Option<Revision> {
+    match Command::decode(data.clone()).ok()?.request {
+        Request::Compact(revision) => Some(revision),
+        _ => None,
     }
 }
 

@@ -8,7 +8,7 @@ use sisyphus::{
 };
 
 use super::{
-    commands::describe_entry,
+    commands::{compaction_in, describe_entry},
     messages::{describe_body, describe_log, describe_state},
 };
 use crate::draw::of_payload;
@@ -123,6 +123,7 @@ impl<'a> ReplicaEvent<'a> {
                     "at": pair(*at),
                     "hash": format!("{hash:016x}"),
                     "request": request,
+                    "compacts": compaction_in(data),
                     "text": format!("{at}: {effect}"),
                 })
             }

@@ -266,9 +266,7 @@ impl CallHandler {
             _ if small_memory_budget().is_some() => None,
             ApiRequest::Watch(_) if !plan.faults.iter().any(slows_nodes) => Some(WATCH_DELAY_MAX),
             // `buggify` turns reads away.
-            ApiRequest::Observe(_) if plan.faults.is_empty() && !plan.buggify => {
-                Some(OBSERVER_DELAY_MAX)
-            }
+            ApiRequest::Observe(_) if plan.is_calm() && !plan.buggify => Some(OBSERVER_DELAY_MAX),
             _ => None,
         };
         let drive = world.drive(self.node);
@@ -317,7 +315,7 @@ impl CallHandler {
     }
 
     pub(super) fn violate(&self, oracle: &'static str, what: &str) {
-        if !self.world.plan.beyond && self.world.server(self.node).is_some() {
+        if self.world.server(self.node).is_some() {
             let what = format!("on {}, `{}` {what}", self.node, self.operation);
             self.world.report(Violation::new(oracle, what));
         }

@@ -142,7 +142,7 @@ impl World {
     fn completed(&self, mut line: Settings, limits: Limits) -> Settings {
         line.config = Config {
             auth: self.plan.api.auth(),
-            backup: self.backup_schedule(),
+            backup: self.backups.schedule(),
             history: self.plan.history.unwrap_or_default(),
             limits,
             ..line.config
@@ -158,7 +158,11 @@ impl World {
             Deployment::Listed => false,
         };
         let LaunchSpec { name, join, .. } = launch;
-        let join = if is_pod { self.recorded_join() } else { join };
+        let join = if is_pod {
+            self.kubernetes.recorded_join()
+        } else {
+            join
+        };
         let is_founder = join.is_empty() && machine.0 <= self.plan.nodes;
         let lists_founders = is_pod || is_founder || self.plan.is_late_founder(machine);
         let founders = self.plan.node_ids().filter(|_| lists_founders);

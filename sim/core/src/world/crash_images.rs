@@ -54,7 +54,8 @@ impl World {
             return;
         }
         let drive = self.drive(node);
-        let is_leaving = self.fleet.lock().leaving.contains(&node) || self.is_removed_pod(node);
+        let is_leaving =
+            self.fleet.lock().leaving.contains(&node) || self.kubernetes.is_removed_pod(node);
         let is_determined = drive.damaged().is_empty() && !is_leaving && self.diverged().is_none();
         if !is_determined {
             return;

@@ -5,39 +5,69 @@
 //! starts under its old id. As soon as a member refuses it permanently, its operator follows the message and
 //! empties the disk once more ([`World::empty_again`]).
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc};
 
 use serde_json::json;
 use sisyphus::types::NodeId;
 
-use super::{World, fleet::votes};
+use super::{World, failure_policy::Copies, fleet::votes};
 use crate::{plan::Deployment, trace::EventSource};
 
 /// The pause before the process of a node is started again, in microseconds.
 const RESTART_PAUSE_US: u64 = 100_000;
 
-/// The interval between two polls, in milliseconds.
-const POLL_MS: u64 = 20;
-
 impl World {
-    /// Empties the disk of `node`, which is down, if the fault budget allows it.
+    /// Empties the disk of `node`, which is down. Its operator replaces a node that cannot return by itself.
     pub(super) fn empty(&self, node: NodeId) {
-        if !self.may_empty(node) || !self.try_lose(node) {
-            let detail = || json!({ "text": format!("{node} keeps its disk: the cluster could not replace it now") });
-            return self.note(EventSource::World, "disk-kept", &[node.0], detail);
+        let returns = self.can_return(node) && self.begin_change();
+        self.wipe(node);
+        if !returns {
+            return self.retire(node);
         }
         let machine = self.with_node(node, |state| state.machine);
-        self.fleet.lock().returning = Some(machine);
-        self.wipe(node);
+        let mut fleet = self.fleet.lock();
+        fleet.leaving.insert(node);
+        fleet.returning = Some(machine);
         self.nemesis.await_return(node, self.now_us());
+    }
+
+    /// Returns whether the cluster would replace `node` on an empty disk. Every other node must know the id of its data directory.
+    /// Before that, at the birth of a cluster, nothing distinguishes a founder's second disk from its first, in any system whose
+    /// nodes found it by themselves.
+    fn can_return(&self, node: NodeId) -> bool {
+        !self.is_beyond()
+            && self.settled_voters().is_some_and(|it| it.contains(&node))
+            && self.tolerates_loss_of(node, Copies::None)
+            && self.is_known_everywhere(node)
+            && self.is_found(node)
+    }
+
+    /// Returns whether `node` reaches a member that refuses its old id, or is called by one.
+    fn is_found(&self, node: NodeId) -> bool {
+        let (machine, join) =
+            self.with_node(node, |state| (state.machine, state.launch.join.clone()));
+        let nodes = self.node_ids();
+        let is_asked = |other: &NodeId| {
+            let at = self.with_node(*other, |state| state.machine);
+            let is_configured = match join.is_empty() {
+                true => at.0 <= self.plan.nodes,
+                false => join.contains(&self.address(*other).to_string()),
+            };
+            *other != node && is_configured && at != machine
+        };
+        nodes.iter().any(is_asked) || self.is_sole_founder(node) && !self.has_moved(node)
     }
 
     /// Empties the disk of `node`, which is down.
     pub(super) fn wipe(&self, node: NodeId) {
         self.drive(node).wipe();
+        self.with_node(node, |state| state.is_emptied = true);
         self.forget_promises(node);
         let detail = || json!({ "text": format!("the disk of {node} is wiped") });
         self.note(EventSource::World, "disk-wiped", &[node.0], detail);
+        if self.agreed_roster().membership.voters == [node].into() {
+            self.monitor.lock().lose_writes(self.now_us());
+        }
     }
 
     /// Records that the drive of `node` shows nothing of what the node has promised.
@@ -99,9 +129,9 @@ impl World {
             let rosters = self.rosters();
             !before.contains(&node) && rosters.iter().any(|roster| votes(roster, node))
         };
-        while !is_back() {
-            tokio::time::sleep(Duration::from_millis(POLL_MS)).await;
-        }
+        // A node whose data is lost again meanwhile is replaced by the next change.
+        self.until(|| is_back() || self.with_node(self.occupant(machine), |it| it.unusable))
+            .await;
         let mut fleet = self.fleet.lock();
         fleet.leaving.remove(&old);
         fleet.returning = None;

@@ -16,7 +16,7 @@ use sisyphus::{
     cluster::Roster,
     config::{InitialMember, Limits},
     gateway::SHARD,
-    machine::ROOT,
+    machine::{ROOT, ShardPlacement, SlotMap},
     raft::Aim,
     types::NodeId,
 };
@@ -75,8 +75,7 @@ pub(super) struct Fleet {
     pub rivals: Vec<InitialMember>,
     /// The machines that an operator has upgraded; `None` once every new process gets the present version.
     pub upgraded: Option<BTreeSet<NodeId>>,
-    /// Spare machines in use.
-    pub spares_taken: u64,
+
     /// Set while a membership change is in progress.
     pub is_changing: bool,
 }
@@ -188,12 +187,29 @@ impl World {
 
     /// Returns whether a membership change is in progress or due.
     pub(crate) fn is_changing_members(&self) -> bool {
-        if self.is_set_changing() {
+        if self.kubernetes.is_set_changing() {
             return true;
         }
         let fleet = self.fleet.lock();
         let is_unusable = |node: &NodeId| self.with_node(*node, |state| state.unusable);
         fleet.is_changing || fleet.slots.values().any(is_unusable)
+    }
+
+    /// Returns whether every other node runs and knows the id of the data directory of `node`.
+    pub(crate) fn is_known_everywhere(&self, node: NodeId) -> bool {
+        let mut others = self.node_ids().into_iter().filter(|other| *other != node);
+        self.is_present(node) && others.all(|other| self.knows_directory(other, node))
+    }
+
+    /// Returns whether `observer` runs and knows the id of the data directory of `node`.
+    pub(crate) fn knows_directory(&self, observer: NodeId, node: NodeId) -> bool {
+        let knows = |roster: Roster| {
+            roster
+                .members
+                .get(node)
+                .is_some_and(|it| it.data_dir_id != 0)
+        };
+        self.roster_at(observer).is_some_and(knows)
     }
 
     /// Returns the membership as each running server knows it.
@@ -219,7 +235,7 @@ impl World {
 
     /// Returns the voters, or `None` while the membership is changing.
     pub(crate) fn settled_voters(&self) -> Option<BTreeSet<NodeId>> {
-        if self.fleet.lock().is_changing || self.is_set_changing() {
+        if self.fleet.lock().is_changing || self.kubernetes.is_set_changing() {
             return None;
         }
         let rosters = self.rosters().into_iter();
@@ -272,5 +288,23 @@ impl World {
             &[old.0, new.0],
             || json!({ "text": format!("{new} replaces {old}") }),
         );
+    }
+
+    /// Returns the newest placement that a running node has; `None` before the split.
+    pub(crate) fn placement(&self) -> Option<ShardPlacement> {
+        let gateways = self
+            .node_ids()
+            .into_iter()
+            .filter_map(|node| self.gateway(node));
+        let placements = gateways.filter_map(|it| it.placement());
+        placements.max_by_key(ShardPlacement::version)
+    }
+
+    /// Returns the newest slots that a running node has; `None` before the split.
+    pub(crate) fn slot_map(&self) -> Option<SlotMap> {
+        let maps = self
+            .servers()
+            .filter_map(|it| it.stale(SHARD).ok()?.slot_map());
+        maps.max_by_key(SlotMap::shards)
     }
 }

@@ -3,8 +3,7 @@
 //! A lost machine is gone for good, whatever its node had promised. Through any server that answers, the
 //! operator requests a new member in its place (Raft's thesis §4.3), starts it on an empty disk under the id
 //! that the leader chose, and is done when it votes. Clients find the new node in the slot of the old one.
-//! There is one change at a time: an operator who loses a second machine before the first is replaced may have
-//! lost a majority, and no protocol helps.
+//! There is one change at a time. A second machine that is lost meanwhile waits for its turn.
 //!
 //! Half of the machines whose nodes were removed stay on or are switched on once more. Those nodes must stop by
 //! themselves.
@@ -22,7 +21,6 @@ use sisyphus::{
 
 use super::{
     World,
-    failure_policy::MemberChange,
     fleet::{LaunchSpec, votes},
     server,
 };
@@ -41,28 +39,27 @@ const LINGERS: Stream = Stream::new("removed and left on");
 /// The removed nodes whose machines are switched on again.
 const WAKES: Stream = Stream::new("removed and switched on");
 
-/// The pause between two polls or attempts, in milliseconds.
-const PAUSE_MS: u64 = 20;
+/// The size beyond which an operator adds no node.
+const GROWN_NODES_MAX: usize = 12;
 
 impl World {
-    /// Replaces `old`, whose data is unusable, as soon as no other change is in progress and if it is still a
-    /// member then. Runs on a machine that never fails.
-    pub(super) async fn replace_in_turn(self: Arc<Self>, old: NodeId) {
-        if self.plan.deployment.chart().is_some() {
-            return self.replace_volume(old);
-        }
-        while self.is_present(old) {
-            if self.is_returning(old) || self.begin_change(MemberChange::Replace(old)) {
-                self.fleet.lock().leaving.insert(old);
-                return self.replace(old).await;
-            }
-            tokio::time::sleep(Duration::from_millis(PAUSE_MS)).await;
-        }
+    /// Reserves the right to change the membership. Returns false if another change is in progress.
+    pub(super) fn begin_change(&self) -> bool {
+        !std::mem::replace(&mut self.fleet.lock().is_changing, true)
     }
 
-    /// Puts a node on a new machine in the place of `old`, after [`World::try_lose`]. Runs on a machine that
-    /// never fails.
+    /// Puts a node on a new machine in the place of `old`, whose data is unusable, as soon as no other change is in progress and if it
+    /// is still a member then. Runs on a machine that never fails.
     pub(super) async fn replace(self: Arc<Self>, old: NodeId) {
+        if self.plan.deployment.chart().is_some() {
+            return self.kubernetes.replace_volume(old);
+        }
+        self.until(|| !self.is_present(old) || self.begin_change())
+            .await;
+        if !self.is_present(old) {
+            return;
+        }
+        self.fleet.lock().leaving.insert(old);
         let Some((new, launch)) = Box::pin(self.request_replacement(old)).await else {
             return;
         };
@@ -82,9 +79,9 @@ impl World {
         self.fleet.lock().leaving.remove(&old);
     }
 
-    /// Adds a node, if a spare machine is left. It becomes a voter, unless it is to stay a `learner`.
+    /// Adds a node, unless the cluster is too large for that. It becomes a voter, unless it is to stay a `learner`.
     pub(super) async fn grow(self: Arc<Self>, learner: bool) {
-        if !self.begin_change(MemberChange::Add) {
+        if self.node_ids().len() >= GROWN_NODES_MAX || !self.begin_change() {
             return;
         }
         let name = format!("new-at-{}", self.now_us());
@@ -143,28 +140,30 @@ impl World {
             self.insist_on(&AdminCommand::Promote(new)).await;
         }
         // If a reply was lost, the node has joined a second time, in its own place.
-        let is_done = |roster: &Roster| {
-            let node = self.occupant(new);
-            match learner {
-                true => roster
-                    .members
-                    .get(node)
-                    .is_some_and(|it| it.data_dir_id != 0),
-                false => votes(roster, node),
-            }
+        let is_done = |node| match learner {
+            true => self
+                .node_ids()
+                .into_iter()
+                .any(|other| self.knows_directory(other, node)),
+            false => self.rosters().iter().any(|roster| votes(roster, node)),
         };
         // One whose disk is damaged meanwhile is replaced by the next change.
-        while !self.rosters().iter().any(is_done)
-            && !self.with_node(self.occupant(new), |it| it.unusable)
-        {
-            tokio::time::sleep(Duration::from_millis(PAUSE_MS)).await;
-        }
+        let is_unusable = |node| self.with_node(node, |it| it.unusable);
+        self.until(|| is_done(self.occupant(new)) || is_unusable(self.occupant(new)))
+            .await;
         self.fleet.lock().is_changing = false;
+    }
+
+    /// Returns whether the cluster can do without `node`.
+    fn may_remove(&self, node: NodeId) -> bool {
+        let voters = &self.agreed_roster().membership.voters - &[node].into();
+        let impaired = &voters & &self.impaired();
+        self.is_present(node) && voters.len() > 1 && 2 * impaired.len() < voters.len()
     }
 
     /// Removes `node`, if the cluster can do without it.
     pub(super) async fn shrink(self: Arc<Self>, node: NodeId) {
-        if !self.may_remove(node) || !self.begin_change(MemberChange::Remove) {
+        if !self.may_remove(node) || !self.begin_change() {
             return;
         }
         self.fleet.lock().leaving.insert(node);
@@ -203,14 +202,12 @@ impl World {
     pub(crate) async fn await_removed(&self, deadline: u64) -> Result<(), Violation> {
         let lingering = self.fleet.lock().lingering.clone();
         for node in lingering {
-            while self.runs_on(node) {
-                if self.now_us() > deadline {
-                    let what =
-                        format!("after all faults ended, the removed node {node} does not stop");
-                    return Err(Violation::new("LIVE", what));
-                }
-                tokio::time::sleep(Duration::from_millis(PAUSE_MS)).await;
-            }
+            self.await_owed(
+                deadline,
+                format!("the removed node {node} does not stop"),
+                || !self.runs_on(node),
+            )
+            .await?;
         }
         Ok(())
     }
@@ -266,25 +263,23 @@ impl World {
     /// Repeats an admin command until some server has carried it out.
     pub(super) async fn insist_on(&self, order: &AdminCommand) {
         let is_carried_out = || order.is_fulfilled(&self.agreed_roster());
-        for attempt in 0_usize.. {
-            // The reply to an earlier attempt may have been lost.
-            if is_carried_out() {
-                return;
+        let attempt = |number, node| async move {
+            // The reply to an earlier attempt may have been lost. A lost learner never catches up.
+            if is_carried_out() || matches!(order, AdminCommand::Promote(id) if self.is_lost(*id)) {
+                return Some(());
             }
-            let nodes = self.node_ids();
-            let result = self.send_command(nodes[attempt % nodes.len()], order).await;
+            let result = self.send_command(node, order).await;
             // Only this attempt can have carried it out.
-            if attempt == 0
-                && let Some(Err(RequestError::Admin(error))) = result
+            if let (0, Some(Err(RequestError::Admin(error)))) = (number, result)
                 && is_carried_out()
-                && !self.plan.beyond
             {
                 let what =
                     format!("`{order}` is reported as rejected, but was carried out: {error}");
                 self.report(Violation::new("XO", what));
             }
-            tokio::time::sleep(Duration::from_millis(PAUSE_MS)).await;
-        }
+            None
+        };
+        self.at_each_node(attempt).await;
     }
 
     /// Sends an admin command to `node`. The rosters show the effect, whatever the reply.

@@ -15,7 +15,7 @@
 //! * [`triggers`] start faults: at the n-th event of a kind, or as soon as a condition holds.
 //! * [`nemesis`] injects faults and ends them. A fault that waits for an event strikes *within* that event: the
 //!   node is dead before it runs on.
-//! * [`failure_policy`] decides which faults may destroy data, and which failures of a server are allowed.
+//! * [`failure_policy`] decides what the cluster owes after its faults, and which stops of a server they explain.
 //! * [`fleet`]: the machines, and the node on each; [`command_lines`]: its settings.
 //! * [`kubernetes`], [`etcd_flags`]: the other ways of deployment, with their operators and oracles.
 //! * [`processes`] stops and starts processes; [`server`] is the process itself; [`peer_links`] filters frames
@@ -32,7 +32,11 @@
 //! * [`client_link`]: the faults of the network between all clients and their servers.
 //! * [`backups`]: the object store, and restores; [`disasters`]: the loss of the cluster, and its successor.
 //! * [`service`]: the demand that no request fails before the first fault.
+//! * [`waiting`]: polls, and the retries of requests.
 //! * [`outcome`]: the result of a run, and the record that the shrinker needs.
+//!
+//! [`kubernetes`], [`backups`], [`shards`] and [`redis`] are *actors*: each owns its state, and acts on the world as an operator or a
+//! client would. The world calls an actor, and never looks into it.
 //!
 //! Everything runs on one thread, on madsim's virtual time. No lock is held while the product is called, except the
 //! monitor's, and the monitor never calls the product.
@@ -68,10 +72,16 @@ mod shards;
 mod strangers;
 mod triggers;
 mod upgrades;
+mod waiting;
 
 pub use outcome::{FaultStart, Notes, OperationCounts, OperationStart, RunOutcome, RunRecord};
 
-use std::{collections::BTreeMap, pin::Pin, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    pin::Pin,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use madsim::{
     runtime::{Handle, NodeHandle},
@@ -79,14 +89,15 @@ use madsim::{
     time::TimeHandle,
 };
 use parking_lot::Mutex;
-use sisyphus::{env::Clock, node::Node, types::NodeId};
+use sisyphus::{env::Clock, gateway::Gateway, node::Node, types::NodeId};
 use sisyphus_checker::history::Recorder;
 
 pub(crate) use self::{
     api_client::{ApiClient, ApiState},
     disasters::WHOLE_CLUSTER,
+    nemesis::NO_FAULT,
     redis::StringClient,
-    shards::NO_FAULT,
+    waiting::POLL,
 };
 use self::{
     fleet::{Fleet, machine_ids},
@@ -136,15 +147,24 @@ pub(crate) struct World {
     burst_client: BurstClient,
     /// The state of the clients of the whole API.
     pub api: ApiState,
-    /// What the Redis clients have done and seen.
-    redis: Mutex<redis::StringLedger>,
-    shards: Mutex<shards::ShardOperators>,
-    backups: Mutex<backups::Backups>,
+    pub redis: redis::RedisClients,
+    pub shards: Arc<shards::ShardOperators>,
+    pub backups: Arc<backups::Backups>,
+    pub kubernetes: Arc<kubernetes::Kubernetes>,
     disasters: disasters::Disasters,
-    kubernetes: kubernetes::Kubernetes,
     bursts: Mutex<Bursts>,
     /// Simulated machines other than servers: they never fail, and are stopped at the end.
     helpers: Mutex<Vec<SimNode>>,
+}
+
+/// The way from an actor to the world that owns it.
+#[derive(Clone)]
+struct WorldLink(Weak<World>);
+
+impl WorldLink {
+    fn get(&self) -> Arc<World> {
+        self.0.upgrade().expect("actors end before their world")
+    }
 }
 
 /// Clients that a fault of the kind `burst` started.
@@ -178,6 +198,7 @@ impl World {
         let seed = Seed::from(plan.seed);
         let clock = TimeHandle::current();
         Arc::new_cyclic(|world| {
+            let link = WorldLink(world.clone());
             let drive = |node| {
                 let hook = monitor::disk_hook(world.clone(), node);
                 (node, Drive::new(seed.clone(), node, plan.disk, hook))
@@ -196,11 +217,11 @@ impl World {
                 monitor: Mutex::new(Monitor::new(&plan, notes.lines.clone(), oracles)),
                 nodes: Mutex::default(),
                 api: ApiState::default(),
-                redis: Mutex::new(redis::StringLedger::new(&plan)),
-                shards: Mutex::default(),
-                backups: Mutex::default(),
+                redis: redis::RedisClients::new(link.clone(), &plan),
+                shards: shards::ShardOperators::new(link.clone()),
+                backups: backups::Backups::new(link.clone()),
                 disasters: disasters::Disasters::default(),
-                kubernetes: kubernetes::Kubernetes::default(),
+                kubernetes: kubernetes::Kubernetes::new(link),
                 bursts: Mutex::default(),
                 burst_client,
                 helpers: Mutex::default(),
@@ -217,7 +238,7 @@ impl World {
     /// Starts the servers, and the tasks that deliver frames, inject faults and inspect nodes.
     pub(crate) fn start(self: &Arc<Self>) {
         match self.plan.deployment.chart() {
-            Some(_) => self.start_kubernetes(),
+            Some(_) => self.kubernetes.start(),
             None => server::start_founders(self),
         }
         self.start_background();
@@ -335,6 +356,19 @@ impl World {
     /// Returns the running process of `node`, or `None` until it serves.
     pub(crate) fn server(&self, node: NodeId) -> Option<Node> {
         self.nodes.lock().get(&node)?.server.clone()
+    }
+
+    /// Returns the gateway of `node`, or `None` while it accepts no clients.
+    pub(crate) fn gateway(&self, node: NodeId) -> Option<Gateway> {
+        Some(
+            self.nodes
+                .lock()
+                .get(&node)?
+                .service
+                .as_ref()?
+                .gateway
+                .clone(),
+        )
     }
 
     /// Returns the clock of `node`, or `None` while it is down.

@@ -4,7 +4,6 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Weak},
-    time::Duration,
 };
 
 use serde_json::json;
@@ -17,6 +16,7 @@ use sisyphus::{
 
 use super::{
     World,
+    failure_policy::Shortfall,
     groups::GroupRecord,
     inspections::Sampler,
     outcome::OperationCounts,
@@ -34,9 +34,6 @@ use crate::{
     rare,
     trace::{EventSource, Journal, Lines, ReplicaEvent},
 };
-
-/// The interval at which a task looks whether the oracles have caught up.
-const ORACLES_POLL: Duration = Duration::from_millis(10);
 
 /// The oracles that first see a loss of writes: a leader lacks them, or has a term that another one has had.
 const SIGNS_OF_LOSS: [&str; 2] = ["LC", "ELS"];
@@ -63,13 +60,15 @@ pub(crate) struct Monitor {
     pub groups: BTreeMap<ShardId, GroupRecord>,
     /// The transitions that a cluster passes once, and that this one has passed.
     pub passed: BTreeSet<StateTransition>,
-    /// Faults may destroy more than the cluster tolerates, so the oracles see neither events nor replies.
+    /// Acknowledged writes may be gone. The oracles and the clients expect them, so no violation that they report counts.
     beyond: bool,
     /// A fault has kept the only copy of some writes from a node that needed it.
     pub may_lose_writes: bool,
-    /// They were lost then. The oracles and the clients expect them, so no later violation counts.
-    has_lost_writes: bool,
-    /// One of those faults is a rollback, after which a second history may begin.
+    /// The entries that faults have left on too few nodes.
+    pub shortfalls: Vec<Shortfall>,
+    /// Faults have left some group without a majority of intact voters, at some time.
+    pub has_lost_core: bool,
+    /// The plan is beyond the budget and has a rollback, after which a second history may begin.
     may_fork: bool,
     /// The replicas that dispute a snapshot, and true once they have installed it. They have told two histories apart, and keep
     /// values of both until their next snapshot.
@@ -94,7 +93,8 @@ impl Monitor {
             passed: BTreeSet::new(),
             beyond: plan.beyond,
             may_lose_writes: false,
-            has_lost_writes: false,
+            shortfalls: Vec::new(),
+            has_lost_core: false,
             may_fork: plan.beyond && plan.faults.iter().any(is_rollback),
             disputing: BTreeMap::new(),
         }
@@ -137,7 +137,7 @@ impl Monitor {
             && self.disputing.get(&(shard, node)) != Some(&true)
             && let Err(violation) = self.oracles.check_lineage(node, shard, event)
         {
-            self.report(now_us, violation);
+            self.condemn(now_us, violation);
         }
         let mut triggered = Vec::new();
         for kind in events_of_replica(event).into_iter().flatten() {
@@ -184,15 +184,23 @@ impl Monitor {
         let detail = || json!({ "text": "no reachable node has some acknowledged writes" });
         (self.journal).note(now_us, EventSource::World, "writes-lost", &[], detail);
         self.rare.saw(WRITES_LOST);
-        (self.beyond, self.has_lost_writes) = (true, true);
+        self.beyond = true;
+        self.may_fork = false;
     }
 
     /// Records a violation, unless it follows from a permitted loss of writes.
     pub fn report(&mut self, now_us: u64, violation: Violation) {
-        if self.may_lose_writes && !self.beyond && SIGNS_OF_LOSS.contains(&violation.oracle) {
+        let is_exposed = || {
+            self.may_lose_writes
+                || self
+                    .shortfalls
+                    .iter()
+                    .any(|it| it.lasts(self.oracles.as_ref()))
+        };
+        if !self.beyond && SIGNS_OF_LOSS.contains(&violation.oracle) && is_exposed() {
             self.lose_writes(now_us);
         }
-        if !self.has_lost_writes {
+        if !self.beyond {
             self.condemn(now_us, violation);
         }
     }
@@ -234,14 +242,9 @@ impl World {
         }
     }
 
-    /// Returns true if faults may have destroyed more than the cluster tolerates.
+    /// Returns true if the cluster may have lost acknowledged writes.
     pub fn is_beyond(&self) -> bool {
         self.monitor.lock().beyond
-    }
-
-    /// Returns true if the cluster has lost acknowledged writes that no protocol could keep.
-    pub fn has_lost_writes(&self) -> bool {
-        self.monitor.lock().has_lost_writes
     }
 
     /// Reports the violation that the last checks have found.
@@ -288,13 +291,9 @@ impl World {
     /// Waits until the oracles have judged all that has happened so far, or the run has failed.
     pub async fn await_oracles(&self) {
         let index = self.executed();
-        while self.ask_oracles(|oracles| oracles.judged()) < index
-            && !self.has_failed()
-            && !self.has_lost_writes()
-            && !self.plan.beyond
-        {
-            tokio::time::sleep(ORACLES_POLL).await;
-        }
+        let is_judged = || self.ask_oracles(|oracles| oracles.judged()) >= index;
+        self.until(|| is_judged() || self.has_failed() || self.is_beyond() || self.lacks_core())
+            .await;
     }
 
     /// Returns the system group, and the data shards of which `node` has a replica.

@@ -21,7 +21,7 @@ use sisyphus::{
 };
 use tokio::time::{sleep, timeout};
 
-use super::{NO_FAULT, World, processes::ManagedNode};
+use super::{World, processes::ManagedNode};
 use crate::{
     disk::Drive,
     draw::{Stream, draw},
@@ -178,7 +178,7 @@ impl World {
         madsim::task::spawn(as_process(async move {
             sleep(CLONE_TIME).await;
             // Without an original that answers, the clone is the member.
-            if world.server(node).is_none() || world.is_healed() || world.plan.beyond {
+            if world.server(node).is_none() || world.is_healed() {
                 return;
             }
             world.tell("clone-started", || format!("a copy of {node} starts"));
@@ -258,28 +258,25 @@ impl World {
 
     /// Bootstraps two clusters of one name, from a list of three and a list of five, in each of which a node of the other one
     /// has never started. Checks that those two nodes refuse each other.
-    pub(crate) async fn check_divided_founders(self: Arc<Self>) -> OracleResult {
+    pub(super) async fn divide_founders(self: Arc<Self>, index: usize) {
         let short = [3, 1, 2].map(NodeId).map(outside);
         let long = [1, 2, 3, 4, 5].map(NodeId).map(outside);
         let groups = [LocalPeers::isolated(), LocalPeers::isolated()];
-        let few = self
-            .bootstrap_outside(&groups[0], NO_FAULT, &short, 1)
-            .await;
-        let many = self.bootstrap_outside(&groups[1], NO_FAULT, &long, 2).await;
+        let few = self.bootstrap_outside(&groups[0], index, &short, 1).await;
+        let many = self.bootstrap_outside(&groups[1], index, &long, 2).await;
         // The directories follow the applied lists.
         sleep(POLL).await;
         let one = few.as_ref().and(groups[0].directory(NodeId(1)));
         let three = many.as_ref().and(groups[1].directory(NodeId(3)));
         let Some((one, three)) = one.zip(three) else {
-            return Ok(());
+            return;
         };
         for (sender, to, receiver) in [(&one, NodeId(3), &three), (&three, NodeId(1), &one)] {
             if open_stream(sender, to, receiver).is_ok() {
                 let what = format!("{to} accepts a founder of a second cluster of the same name");
-                return Err(Violation::new("IDEN", what));
+                self.report(Violation::new("IDEN", what));
             }
         }
-        Ok(())
     }
 
     /// Starts the founders of another cluster, except for the first `absent` ones. Returns them once they know each other, or

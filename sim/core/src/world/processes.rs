@@ -18,6 +18,9 @@ use tokio::sync::oneshot;
 use super::{World, fleet::LaunchSpec};
 use crate::{api::Services, trace::EventSource};
 
+/// The time that a node waits for its log to close at most, in microseconds, less a margin.
+const CLOSE_US: u64 = 500_000;
+
 /// A node, running or stopped.
 pub(super) struct ManagedNode {
     /// The simulated machine, in madsim's terms.
@@ -33,8 +36,10 @@ pub(super) struct ManagedNode {
     pub drive_failed: bool,
     /// Set while the node is down because of its drive, until the repair.
     pub awaits_drive: bool,
-    /// Set after the node reported damaged data: it is to be replaced.
+    /// Set after the node has reported damaged data, or its machine was lost: it is to be replaced.
     pub unusable: bool,
+    /// Set after its disk was emptied.
+    pub is_emptied: bool,
     /// The change of its data that nothing on its drive shows.
     pub falsified: Option<Falsification>,
     /// Set when its process has stopped gracefully, until a kubelet has seen that.
@@ -47,6 +52,8 @@ pub(super) struct ManagedNode {
     pub limits: Option<Limits>,
     /// The error of its clock: an offset in milliseconds and a drift in millionths.
     pub clock_error: (i64, i64),
+    /// The means to stop its serving process gracefully.
+    stop_signal: Option<oneshot::Sender<()>>,
     pub clock: Option<Clock>,
     pub server: Option<Node>,
     /// The services that direct calls of clients reach.
@@ -87,12 +94,14 @@ impl ManagedNode {
             seemed_wiped: false,
             awaits_drive: false,
             unusable: false,
+            is_emptied: false,
             falsified: None,
             has_obeyed_signal: false,
             secrets: vec![None],
             needs_addresses: false,
             limits: None,
             clock_error: (0, 0),
+            stop_signal: None,
             clock: None,
             server: None,
             service: None,
@@ -169,6 +178,11 @@ impl World {
     /// Returns whether `node` has a process.
     pub(crate) fn is_running(&self, node: NodeId) -> bool {
         self.with_node(node, |state| state.is_up())
+    }
+
+    /// Returns whether the data of `node` is unusable or gone.
+    pub(crate) fn is_lost(&self, node: NodeId) -> bool {
+        self.with_node(node, |state| state.unusable || state.is_emptied)
     }
 
     /// Returns the first node whose data was falsified in this way.
@@ -248,7 +262,10 @@ impl World {
             state.holds = state.holds.saturating_sub(1);
             let starts = state.holds == 0 && !state.is_up();
             state.incarnation += u64::from(starts);
-            state.drive_failed &= !starts || drive.has_faults();
+            if starts && !drive.has_faults() {
+                state.drive_failed = false;
+                drive.forget_failures();
+            }
             (starts, state.sim_node)
         });
         if starts {
@@ -322,5 +339,33 @@ impl World {
         if let Some(clock) = self.clock(node) {
             clock.jump(by);
         }
+    }
+
+    /// Returns the signal that asks the serving process of `node` to stop.
+    pub(super) fn stop_signal(&self, node: NodeId) -> oneshot::Receiver<()> {
+        let (sender, receiver) = oneshot::channel();
+        self.with_node(node, |state| state.stop_signal = Some(sender));
+        receiver
+    }
+
+    /// Asks `node` to stop. A process that does not serve yet ends at once.
+    pub(crate) fn signal_stop(&self, node: NodeId) {
+        let signal = self.with_node(node, |state| state.stop_signal.take());
+        if signal.is_none_or(|signal| signal.send(()).is_err()) {
+            self.stop(node);
+        }
+    }
+
+    /// Ends the calling process of `node`, which has stopped gracefully. Its port for peers was closed at `closed_us`.
+    pub(super) fn exit_gracefully(&self, node: NodeId, closed_us: Option<u64>) {
+        let server = self.with_node(node, |state| state.server.clone());
+        if closed_us.is_some_and(|us| self.now_us() < us + CLOSE_US)
+            && server.is_some_and(|it| it.failure().reason().is_none())
+        {
+            self.take_shortened_image(node);
+        }
+        self.saw("a node stopped gracefully");
+        self.with_node(node, |state| state.has_obeyed_signal = true);
+        self.stop(node);
     }
 }

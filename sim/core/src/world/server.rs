@@ -106,7 +106,7 @@ struct Process {
     closed_us: Option<u64>,
 }
 
-/// Runs the process on `machine` until it is killed. A failure without an excuse is a violation.
+/// Runs the process on `machine` until it is killed. A failure that no fault explains is a violation.
 async fn run(world: Arc<World>, machine: NodeId) {
     let node = world.occupant(machine);
     let incarnation = world.incarnation(node);
@@ -143,7 +143,7 @@ async fn run(world: Arc<World>, machine: NodeId) {
         Ok(supervisor) => Box::pin(supervise(supervisor)).await,
         // A fault has ended the process during the last step.
         Err(_) if !world.is_running(node) => {}
-        Err(error) => world.start_failed(node, &error),
+        Err(error) => world.start_failed(node, error),
     }
     pending().await
 }
@@ -168,17 +168,15 @@ async fn supervise(mut supervisor: Supervisor<Process>) {
         (state.service.take(), state.peer_service.take())
     });
     match end {
-        NodeEnd::Failed(_, reason) => world.process_failed(
-            node,
-            &reason
-                .cause
-                .because(format!("has stopped serving: {reason}")),
-        ),
+        NodeEnd::Failed(_, reason) => {
+            let text = format!("has stopped serving: {reason}");
+            world.process_failed(node, &FailureReason { text, ..reason });
+        }
         NodeEnd::Unreleased(_, reason) => {
             world.process_repairs(node, &reason);
             world.start_later(node);
         }
-        NodeEnd::Start(error) => world.start_failed(node, &error),
+        NodeEnd::Start(error) => world.start_failed(node, error),
     }
 }
 
@@ -222,8 +220,10 @@ impl Platform for Process {
                 self.incarnation,
             ))),
             supported_version: world.installed_version(node),
-            backups: Some(world.backup_target(node)),
-            orchestrator: world.orchestrator(node, self.dialer().fork("turns")),
+            backups: Some(world.backups.target(node)),
+            orchestrator: world
+                .kubernetes
+                .orchestrator(node, self.dialer().fork("turns")),
         }
     }
 
@@ -280,7 +280,7 @@ impl Platform for Process {
         }
         self.world
             .with_node(self.node, |state| state.service.take());
-        self.drained = Some(self.world.drain_clients(server).await);
+        self.drained = Some(self.world.backups.drain_clients(server).await);
     }
 
     async fn close_peers(&mut self, server: &AssembledNode, _: Clock) {
@@ -289,7 +289,7 @@ impl Platform for Process {
         let port = world.with_node(node, |state| state.peer_service.take());
         (world.nemesis).drop_later(Box::new((port, world.net.stop(node))));
         if let Some(drained) = self.drained.take() {
-            world.check_last_archive(server, drained);
+            world.backups.check_last_archive(server, drained);
         }
     }
 

@@ -3,20 +3,16 @@
 //! A server of that version is this one, which claims no newer version. If the cluster version rises while a member runs it,
 //! that member stops serving, which is a violation.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc};
 
 use sisyphus::{
     gateway::SHARD,
     machine::{TEST_VERSION, VERSION},
     types::NodeId,
 };
-use tokio::time::sleep;
 
-use super::{World, failure_policy::MemberChange};
+use super::World;
 use crate::oracle::OracleResult;
-
-/// The interval between two looks at a node that has restarted.
-const POLL: Duration = Duration::from_millis(20);
 
 impl World {
     /// Returns the newest cluster version that a process of `node` supports if it starts now.
@@ -33,7 +29,7 @@ impl World {
 
     /// Upgrades so many nodes and takes them back, then upgrades all. The operator changes no member meanwhile.
     pub(super) async fn upgrade(self: Arc<Self>, returns: u64) {
-        if !self.plan.previous_version || !self.begin_change(MemberChange::Update) {
+        if !self.plan.previous_version || !self.begin_change() {
             return;
         }
         let nodes = self.node_ids();
@@ -63,28 +59,26 @@ impl World {
         });
         self.restart_after(node, || {});
         let is_unusable = || self.with_node(node, |state| state.unusable);
-        while !self.server(node).is_some_and(|it| it.has_caught_up()) && !is_unusable() {
-            sleep(POLL).await;
-        }
+        self.until(|| self.server(node).is_some_and(|it| it.has_caught_up()) || is_unusable())
+            .await;
     }
 
     /// Checks that the cluster reaches the version that all its members support. One that does not run counts with its last
     /// announcement.
     pub(crate) async fn await_version(&self) -> OracleResult {
-        let deadline = self.deadline();
-        loop {
-            let running =
-                BTreeMap::from_iter(self.servers().map(|it| (it.id(), it.supported_version())));
-            let roster = self.agreed_roster();
-            let versions = (roster.members.iter())
-                .map(|it| running.get(&it.id).unwrap_or(&it.supported_version));
-            let supported = versions.min().copied();
-            let reached = self.servers().map(|it| it.cluster_version(SHARD)).min();
-            if reached >= supported {
-                return Ok(());
-            }
-            self.pause_owed(deadline, "the cluster version does not rise")
-                .await?;
-        }
+        self.await_owed(self.deadline(), "the cluster version does not rise", || {
+            self.has_reached_version()
+        })
+        .await
+    }
+
+    /// Returns true if it has.
+    pub(crate) fn has_reached_version(&self) -> bool {
+        let running =
+            BTreeMap::from_iter(self.servers().map(|it| (it.id(), it.supported_version())));
+        let roster = self.agreed_roster();
+        let versions =
+            (roster.members.iter()).map(|it| running.get(&it.id).unwrap_or(&it.supported_version));
+        self.servers().map(|it| it.cluster_version(SHARD)).min() >= versions.min().copied()
     }
 }

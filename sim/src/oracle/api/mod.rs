@@ -45,7 +45,7 @@ use sisyphus_sim_core::{
         OracleResult, Violation,
         calls::{CallEvent, CallFacts, CallId, LiveLease},
     },
-    plan::{FaultKind, PartialOutage, Plan},
+    plan::{FaultKind, Plan},
 };
 use tonic::Status;
 
@@ -125,11 +125,14 @@ impl ApiOracles {
             leases: LeaseExpiry::new(plan),
             locks: Locks::default(),
             retention: RetainedHistory::new(plan),
-            is_calm: plan.faults.is_empty() && !plan.small_bounds,
+            is_calm: plan.is_calm() && !plan.small_bounds,
             has_alarm_fault: plan.faults.iter().any(|it| it.what == FaultKind::Alarm),
-            may_be_full: plan.outage == Some(PartialOutage::Space)
-                || (plan.faults.iter())
-                    .any(|fault| matches!(fault.what, FaultKind::Failing { .. })),
+            may_be_full: (plan.faults.iter()).any(|fault| {
+                matches!(
+                    fault.what,
+                    FaultKind::Failing { .. } | FaultKind::Crowd { .. }
+                )
+            }),
         }
     }
 

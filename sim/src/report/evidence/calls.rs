@@ -22,7 +22,7 @@ pub(super) fn wrong_call(run: &FailedRun<'_>) -> Option<KeyEvent> {
 pub(super) fn wrong_watch(run: &FailedRun<'_>) -> Vec<KeyEvent> {
     let node = nodes(run.message).first().copied();
     let compaction = run.last(run.violation_at, |event| {
-        event.name == "applied" && event.node() == node && event.text().contains("compact before")
+        event.node() == node && event.number("compacts").is_some()
     });
     let compaction = compaction.map(|at| run.context(at, sentence(&run.events[at], "applied")));
     wrong_call(run).into_iter().chain(compaction).collect()

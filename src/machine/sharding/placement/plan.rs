@@ -12,6 +12,7 @@ use std::{
 
 use super::{PlacedShard, PlacementChange, REPLICA_COUNTS, ShardPlace, ShardPlacement};
 use crate::{
+    env::rare,
     raft::{Aim, Membership},
     types::{NodeId, ShardId},
 };
@@ -251,8 +252,8 @@ impl<'a> Planner<'a> {
             let is_enough = kept.len() >= wanted || self.can_only_shrink(at, &kept);
             let alive = &kept - &self.health.lost;
             // A shard without a majority cannot move, and would keep others from it.
-            let may_move =
-                moving < REPAIRS_MAX && self.has_majority(&shard.report.membership.voters);
+            let may_move = moving < rare::bound("the shards that gain a node", REPAIRS_MAX, 1)
+                && self.has_majority(&shard.report.membership.voters);
             if alive.len() < wanted && may_move && self.add(at, &alive).is_some() {
                 moving += 1;
             } else if is_enough {

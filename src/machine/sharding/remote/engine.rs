@@ -114,7 +114,11 @@ pub(crate) struct RemoteVersions {
 impl RemoteShard {
     /// Begins a read of one of so many shards, which must have reached `need`.
     pub fn new(system: &Reader, shard: ShardId, shards: u32, need: Revision) -> Self {
-        let page_bytes = (PAGES_BYTES / u64::from(shards)).min(PAGE_BYTES_MAX);
+        let page_bytes = (PAGES_BYTES / u64::from(shards)).min(rare::bound(
+            "the size of a remote page",
+            PAGE_BYTES_MAX as usize,
+            64,
+        ) as u64);
         RemoteShard(Arc::new(RemoteRead {
             local: system.shards.clone(),
             shard,

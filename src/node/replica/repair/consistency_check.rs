@@ -16,6 +16,7 @@ use super::{
 use crate::{
     env::rare,
     node::{
+        FailureCause,
         data_dir::repair_marks::{Repair, RepairCause},
         findings::describe_dispute,
         replica::{applier::ApplierJob, group::RaftGroup},
@@ -347,9 +348,9 @@ impl ConsistencyCheck {
         let shard = group.outbox.shard;
         self.outvoted = Some(Repair {
             cause: RepairCause::Outvoted,
-            reason: format!(
+            reason: FailureCause::Outvoted(shard).because(format!(
                 "{shard}: this replica was outvoted: after entry {index} its state does not have the {what} {right:016x}"
-            ),
+            )),
         });
         self.record(group);
     }

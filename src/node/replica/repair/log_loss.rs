@@ -60,7 +60,7 @@ impl ReportedLosses {
             tracing::warn!("{shard}: all lost log entries are restored");
         }
         if let Some(conflict) = losses.conflict.filter(|_| losses != reported) {
-            let reason = format!("{shard}: {}", describe(&conflict));
+            let reason = format!("{shard}: {}", describe(&conflict)).into();
             let cause = RepairCause::Conflict;
             if !conflict.is_outvoted {
                 tracing::error!("{reason}");

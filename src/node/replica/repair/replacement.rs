@@ -20,6 +20,7 @@ use crate::{
     lsm::LsmError,
     machine::{MachineError, Reader},
     node::{
+        FailureReason,
         data_dir::repair_marks::{Repair, RepairCause},
         replica::{applier::ApplierJob, group::RaftGroup, inputs::StageCompletion},
     },
@@ -35,7 +36,7 @@ pub(crate) async fn report_unreadable(
     error: &MachineError,
     done: &Sender<StageCompletion>,
 ) {
-    let reason = format!("{purpose} cannot be read: {error}");
+    let reason = FailureReason::of(error.clone()).after(format!("{purpose} cannot be read"));
     if let MachineError::Storage(LsmError::Disk(_) | LsmError::Closed) = error {
         return tracing::warn!("{shard}: {reason}");
     }
@@ -50,6 +51,8 @@ pub(crate) struct StateDamage {
     reader: Reader,
     /// The reason why the replica is not ready; `None` while there is no damage.
     reason: watch::Sender<Option<String>>,
+    /// The same with its origin.
+    found: Option<FailureReason>,
     /// The number of ticks until the snapshot is requested again.
     request_in: u32,
     /// The voter to which this replica last transferred its leadership because of the damage.
@@ -61,6 +64,7 @@ impl StateDamage {
     pub fn new(reader: Reader, replaces: Option<String>) -> Self {
         StateDamage {
             reader,
+            found: replaces.clone().map(Into::into),
             reason: watch::Sender::new(replaces),
             request_in: 0,
             successor: None,
@@ -81,19 +85,21 @@ impl StateDamage {
                 group.outbox.shard
             );
             self.reason.send_replace(None);
+            self.found = None;
             self.successor = None;
         }
     }
 
     /// Records damage of the state machine.
-    pub fn found(&mut self, group: &RaftGroup, reason: String) {
+    pub fn found(&mut self, group: &RaftGroup, reason: FailureReason) {
         let shard = group.outbox.shard;
-        if self.reason.borrow().is_none() {
+        if self.found.is_none() {
             tracing::error!("{shard}: {reason}; replacing the state by a snapshot from the leader");
-            self.reason.send_replace(Some(reason.clone()));
+            self.reason.send_replace(Some(reason.text.clone()));
+            self.found = Some(reason.clone());
         }
         if group.applier.is_blocked() && group.raft.membership().voters.len() == 1 {
-            group.failure.report(format!("{shard}: {reason}"));
+            group.failure.report(reason.after(shard));
         }
     }
 
@@ -103,10 +109,10 @@ impl StateDamage {
         if let Some(reason) = reported {
             self.found(group, reason);
         }
-        group.raft.keep_voters(self.reason.borrow().is_some());
-        let Some(reason) = self.reason.borrow().clone() else {
-            if let Some(found) = self.reader.damage() {
-                self.found(group, found);
+        group.raft.keep_voters(self.found.is_some());
+        let Some(reason) = self.found.clone() else {
+            if let Some(error) = self.reader.damage_error() {
+                self.found(group, FailureReason::of_shared(error));
             }
             return;
         };

@@ -47,7 +47,9 @@ impl TransferWindow {
         TransferWindow {
             chunks: VecDeque::new(),
             in_transit: 0,
-            fitting: (WINDOW_BYTES_MAX / chunk_bytes).max(1),
+            fitting: (rare::bound("the window of a snapshot", WINDOW_BYTES_MAX, 1 << 10)
+                / chunk_bytes)
+                .max(1),
             round_trip_us: None,
             acknowledged_us: VecDeque::new(),
             ceiling: WINDOW_CHUNKS_MAX,

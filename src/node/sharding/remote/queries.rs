@@ -185,7 +185,7 @@ async fn is_lost(
         _ => false,
     };
     (replica.board.read().applied > after.index).then_some(())?;
-    for _ in 0..TRACE_STEPS_MAX {
+    for _ in 0..rare::bound("the steps of a search for a write", TRACE_STEPS_MAX, 1) {
         let applied = replica.applied_after(after, TRACE_BYTES).await.ok()?;
         let Some(applied) = applied.filter(|it| !it.entries.iter().any(is_it)) else {
             break;

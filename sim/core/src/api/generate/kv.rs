@@ -53,7 +53,8 @@ impl OperationDraws<'_> {
                 ..self.put()
             }),
             23..26 => ApiRequest::DeleteRange(self.delete()),
-            26..38 => ApiRequest::Txn(self.txn(2)),
+            26..37 => ApiRequest::Txn(self.txn(2)),
+            37 => ApiRequest::Txn(self.deletions()),
             38 => ApiRequest::Txn(self.txn_at_limit()),
             _ => ApiRequest::Compact(pb::CompactionRequest {
                 revision: self.revision(),
@@ -166,6 +167,32 @@ impl OperationDraws<'_> {
             success: branch(self),
             failure: branch(self),
             compare: (0..self.rng.below(3)).map(|_| self.compare()).collect(),
+        }
+    }
+
+    /// Generates a transaction that deletes ranges which may overlap, and then reads them.
+    fn deletions(&mut self) -> pb::TxnRequest {
+        let delete = |draws: &mut Self| {
+            let mut ends = [(); 2].map(|()| draws.key());
+            ends.sort();
+            let [key, range_end] = ends;
+            Request::RequestDeleteRange(pb::DeleteRangeRequest {
+                key,
+                range_end,
+                prev_kv: draws.rng.chance(0.2),
+            })
+        };
+        let requests = [
+            delete(self),
+            delete(self),
+            delete(self),
+            Request::RequestRange(self.range()),
+        ];
+        pb::TxnRequest {
+            success: requests
+                .map(|it| pb::RequestOp { request: Some(it) })
+                .into(),
+            ..Default::default()
         }
     }
 

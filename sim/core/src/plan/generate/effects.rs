@@ -158,16 +158,8 @@ impl FaultGenerator {
         let rng = &mut self.rng;
         let delay_us_max = log_uniform(rng, 1_000, 10_000);
         LinkModel {
-            delay_us_min: delay_us_max / 2,
-            delay_us_max,
-            loss_ppm: 0,
-            duplicate_ppm: 0,
-            detour_ppm: 0,
-            detour_us_max: 0,
-            late_us_max: 0,
             corrupt_ppm: log_uniform(rng, 500, 500_000) as u32,
-            frame_bytes_max: None,
-            hold: None,
+            ..LinkModel::reliable(delay_us_max / 2, delay_us_max)
         }
     }
 

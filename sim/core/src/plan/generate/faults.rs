@@ -15,6 +15,8 @@ pub(super) struct FaultGenerator {
     pub safety_ms: u64,
     /// The target of most faults of the run, if it has a preferred one.
     pub victim: Option<FaultTarget>,
+    /// The only slot that loses data; `None` if any may.
+    pub scapegoat: Option<NodeId>,
     /// The initial limits of the servers.
     pub limits: Limits,
 }
@@ -109,7 +111,7 @@ impl FaultGenerator {
         let longer_ms = log_uniform(&mut self.rng, 400, 2_000);
         let is_drawn = self.rng.chance(0.6) && !others.is_empty();
         is_drawn.then(|| Fault {
-            // The others must run at first: a disk is emptied only if they know its id.
+            // The others must run at first: the node returns by itself only if they know its id.
             when: Trigger::At { ms: ms + 1 },
             what: FaultKind::Crash {
                 who: FaultTarget::Nodes(others),
@@ -250,6 +252,9 @@ impl FaultGenerator {
     }
 
     fn who(&mut self, kind: FaultClass, on_event: bool) -> FaultTarget {
+        if let Some(slot) = self.scapegoat.filter(|_| kind.destroys_data()) {
+            return FaultTarget::Nodes(vec![slot]);
+        }
         match kind {
             FaultClass::Links if self.rng.chance(0.33) => self.one(on_event),
             FaultClass::Blackout

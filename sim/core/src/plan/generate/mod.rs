@@ -8,7 +8,7 @@
 //! * [`models`]: limits, disks, links and clients; [`faults`]: triggers, targets and durations; [`effects`]: the parameters of each kind; [`leader_churn`]:
 //!   successive losses of the leader; [`held_messages`]: frames that wait for an event;
 //!   [`api`]: the clients of the whole API; [`shards`]: the split and the placement; [`disasters`]: backups, restores and the loss of the cluster;
-//!   [`one_node`]: faults of one node's data and identity; [`quiet_phase`]: outages, idle hours and finales; [`lasting`]: faults that never end;
+//!   [`one_node`]: faults of one node's data and identity; [`quiet_phase`]: outages, idle hours and finales; [`lasting`], [`outages`]: faults that never end;
 //!   [`deployments`], [`stateful_sets`]: the way of deployment, and its operator; [`features`]: switches;
 //!   [`shapes`]: learners and the previous version; [`aimed_crashes`]: crashes during a split or a repair.
 
@@ -24,12 +24,13 @@ mod lasting;
 mod leader_churn;
 mod models;
 mod one_node;
+pub(super) mod outages;
 mod quiet_phase;
 mod shapes;
 mod shards;
 mod stateful_sets;
 
-use sisyphus::{config::HistoryLimit, rng::Rng};
+use sisyphus::{config::HistoryLimit, rng::Rng, types::NodeId};
 
 pub use self::features::disable_features;
 use self::{
@@ -113,6 +114,17 @@ const CLASSES: [FaultClass; 28] = [
 /// The classes that damage synced data.
 const DESTRUCTIVE: [FaultClass; 3] = [FaultClass::Rot, FaultClass::Lost, FaultClass::Misdirected];
 
+impl FaultClass {
+    /// Returns true if a node loses synced data.
+    fn destroys_data(self) -> bool {
+        DESTRUCTIVE.contains(&self) || matches!(self, FaultClass::Wipe | FaultClass::Replace)
+    }
+}
+
+/// The share of runs in which such faults strike any node. In the others they keep to one slot, because a cluster without a majority
+/// shows few bugs.
+const RECKLESS: f64 = 0.25;
+
 /// The share of runs whose clients do not use gRPC, which is expensive.
 const DIRECT: f64 = 0.875;
 
@@ -176,7 +188,7 @@ pub(super) fn plan(seed: u64) -> Plan {
         images: *part(12).pick(&[0, 0, 0, 0, 1, 1, 2, 4]),
         closely: false,
         faults: Vec::new(),
-        outage: None,
+
         idle_hours: 0,
         finale: None,
         // A quarter of the buggify sites are active in such a run.
@@ -190,7 +202,10 @@ pub(super) fn plan(seed: u64) -> Plan {
     let nodes = plan.nodes;
     let safety_ms = plan.safety_ms;
     let victim = victim(&mut part(6), nodes);
+    let is_reckless = plan.beyond || part(101).chance(RECKLESS);
+    let scapegoat = (!is_reckless).then(|| NodeId(part(102).between(1, nodes)));
     let generator = |number| FaultGenerator {
+        scapegoat,
         rng: part(number),
         nodes,
         safety_ms,
@@ -205,6 +220,9 @@ pub(super) fn plan(seed: u64) -> Plan {
     if plan.beyond {
         kinds.retain(|kind| !DESTRUCTIVE.contains(kind));
         kinds.extend(DESTRUCTIVE);
+    }
+    if nodes < 3 && !is_reckless {
+        kinds.retain(|kind| !kind.destroys_data());
     }
     let election_ms = plan.election_ms();
     let holds = nodes >= 3
@@ -234,11 +252,11 @@ pub(super) fn plan(seed: u64) -> Plan {
     }
     shapes::choose_version(&mut plan, &mut part(98));
     disasters::add_disasters(&mut plan, part(90));
-    one_node::add_faults(&mut plan, part(92));
+    one_node::add_faults(&mut plan, scapegoat, part(92));
     deployments::add_faults(&mut plan, steps, &mut part(96));
     shards::add_operators(&mut plan, part(73));
     api::add_alarm(&mut plan, &mut part(94));
-    quiet_phase::choose(&mut plan, &mut part(93));
+    let outage = quiet_phase::choose(&mut plan, &mut part(93));
     shapes::add_learner(&mut plan, &mut part(99));
     aimed_crashes::add(&mut plan, &mut part(100));
     lasting::add_fault(&mut plan, &mut part(97));
@@ -248,6 +266,10 @@ pub(super) fn plan(seed: u64) -> Plan {
         && plan.faults.iter().all(is_temporary)
         && part(68).chance(LATE_FOUNDER);
     api::delay_founder(&mut plan, &mut part(70));
+    outages::add_minority(&mut plan);
+    if let Some(kind) = outage {
+        outages::add(&mut plan, kind);
+    }
     if kinds.is_empty() {
         // Such clients are owed every response.
         plan.workload.timeout_ms = plan.workload.timeout_ms.max(HEALTHY_TIMEOUT_MS);

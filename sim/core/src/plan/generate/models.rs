@@ -46,18 +46,7 @@ pub(super) fn disk(rng: &mut Rng) -> DiskModel {
 /// Draws a link without losses.
 pub(super) fn link(rng: &mut Rng) -> LinkModel {
     let delay_us_max = log_uniform(rng, 500, 10_000);
-    LinkModel {
-        delay_us_min: delay_us_max / *rng.pick(&[1, 2, 10]),
-        delay_us_max,
-        loss_ppm: 0,
-        duplicate_ppm: 0,
-        detour_ppm: 0,
-        detour_us_max: 0,
-        late_us_max: 0,
-        corrupt_ppm: 0,
-        frame_bytes_max: None,
-        hold: None,
-    }
+    LinkModel::reliable(delay_us_max / *rng.pick(&[1, 2, 10]), delay_us_max)
 }
 
 /// Draws clients that stay busy until the end of the fault phase, if nothing delays them.

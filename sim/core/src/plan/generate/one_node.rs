@@ -50,7 +50,7 @@ struct EpisodeGenerator<'a> {
 }
 
 /// Adds at most one episode to a share of the plans that have faults.
-pub(super) fn add_faults(plan: &mut Plan, mut rng: Rng) {
+pub(super) fn add_faults(plan: &mut Plan, scapegoat: Option<NodeId>, mut rng: Rng) {
     let features = [
         Feature::NeededDamage,
         Feature::LostFiles,
@@ -83,7 +83,7 @@ pub(super) fn add_faults(plan: &mut Plan, mut rng: Rng) {
     plan.faults.retain(|_| rng.chance(share));
     let from_ms = rng.between(1_000, plan.safety_ms / 2);
     let mut generator = EpisodeGenerator {
-        victim: NodeId(rng.between(1, plan.nodes)),
+        victim: scapegoat.unwrap_or(NodeId(rng.between(1, plan.nodes))),
         from_ms,
         to_ms: from_ms + log_uniform(&mut rng, 100, 1_200),
         plan,
@@ -101,7 +101,8 @@ fn lose_first_node(plan: &mut Plan, rng: &mut Rng) {
     let share = *rng.pick(&[0.0, 0.2]);
     plan.faults.retain(|_| rng.chance(share));
     let who = FaultTarget::Nodes(vec![NodeId(1)]);
-    let (copied_ms, is_wiped) = (log_uniform(rng, 20, ROLL_CALL_MS + 400), rng.chance(0.4));
+    let copied_ms = log_uniform(rng, 20, ROLL_CALL_MS + 400);
+    let is_wiped = rng.chance(0.4);
     let growth = match is_wiped || rng.chance(0.6) {
         true => vec![FaultKind::Grow, FaultKind::Grow],
         false => vec![FaultKind::Learner],

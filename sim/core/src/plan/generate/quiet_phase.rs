@@ -2,10 +2,10 @@
 
 use sisyphus::rng::Rng;
 
-use super::Feature;
+use super::{Feature, outages::OutageKind};
 use crate::{
     draw::log_uniform,
-    plan::{Deployment, Finale, LogRot, PartialOutage, Plan, ROT_WRITES_MAX},
+    plan::{Deployment, Finale, LogRot, Plan, ROT_WRITES_MAX},
 };
 
 /// The share of runs with each kind of outage, among those that can have it.
@@ -45,38 +45,37 @@ const DIVIDED_FOUNDERS: f64 = 0.03;
 /// The share of StatefulSets that lose most of their volumes in the end.
 const LOST_VOLUMES: f64 = 0.7;
 
-/// Gives an outage, idle hours and a finale to their shares of the plans.
-pub(super) fn choose(plan: &mut Plan, rng: &mut Rng) {
+/// Gives idle hours and a finale to their shares of the plans. Returns the outage, which is added after all other faults.
+pub(super) fn choose(plan: &mut Plan, rng: &mut Rng) -> Option<OutageKind> {
     let cuts_link = rng.chance(OUTAGE) && plan.nodes >= 3;
     let loses_shard = rng.chance(OUTAGE) && plan.nodes >= 2 && plan.shards >= 3;
     let has_peers = plan.nodes >= 2 && plan.deployment == Deployment::Listed;
     let outage = match (cuts_link, loses_shard) {
-        (true, _) => Some(PartialOutage::Link),
-        (_, true) => Some(PartialOutage::Shard),
+        (true, _) => Some(OutageKind::Link),
+        (_, true) => Some(OutageKind::Shard),
         // A rebuild needs a node without the shard.
-        _ if plan.nodes >= 4 && plan.shards > 1 && rng.chance(DEAD_NODE) => {
-            Some(PartialOutage::Node)
-        }
+        _ if plan.nodes >= 4 && plan.shards > 1 && rng.chance(DEAD_NODE) => Some(OutageKind::Node),
         _ if plan.nodes >= 4 && plan.shards > 1 && rng.chance(SCARCE_SPACE) => {
-            Some(PartialOutage::Space)
+            Some(OutageKind::Space)
         }
         _ if plan.nodes >= 2 && plan.shards > 1 && rng.chance(LOST_SYSTEM_GROUP) => {
-            Some(PartialOutage::SystemGroup)
+            Some(OutageKind::SystemGroup)
         }
-        _ if plan.nodes == 3 && rng.chance(HASTY_REMOVAL) => Some(PartialOutage::BeforeRemoval),
+        _ if plan.nodes == 3 && rng.chance(HASTY_REMOVAL) => Some(OutageKind::Node),
         _ if has_peers && rng.chance(LASTING_CLONE) => {
-            Some(PartialOutage::Clone).filter(|_| Feature::Clones.is_enabled())
+            Some(OutageKind::Clone).filter(|_| Feature::Clones.is_enabled())
         }
         _ if has_peers && rng.chance(DIVIDED_FOUNDERS) => {
-            Some(PartialOutage::DividedFounders).filter(|_| Feature::ForeignClusters.is_enabled())
+            Some(OutageKind::DividedFounders).filter(|_| Feature::ForeignClusters.is_enabled())
         }
         _ => None,
     };
-    plan.outage = outage.filter(|_| Feature::Outages.is_enabled());
+
     if rng.chance(IDLE) && Feature::IdleHours.is_enabled() {
         plan.idle_hours = log_uniform(rng, 2, 72);
     }
     plan.finale = finale(plan, rng).filter(|_| Feature::Finales.is_enabled());
+    outage.filter(|_| Feature::Outages.is_enabled())
 }
 
 fn finale(plan: &Plan, rng: &mut Rng) -> Option<Finale> {

@@ -17,10 +17,10 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
-use super::REQUEST_TIMEOUT;
 use crate::{
     draw::{Stream, draw},
     oracle::{OracleResult, Violation},
+    scenario::requests::NodeResponse,
     world::{NO_FAULT, WHOLE_CLUSTER, World},
 };
 
@@ -35,9 +35,6 @@ const LEASE_TTL_S: u64 = 1_000_000;
 
 /// The time after which the shards have reported what they have applied, and after which an alarm would have returned.
 const SETTLING: Duration = Duration::from_secs(1);
-
-/// The result of a request; `None` if the node does not respond.
-type NodeResponse<T> = Option<Result<T, GatewayError>>;
 
 impl World {
     /// Makes the groups of these nodes disagree, and checks the alarm and the repair.
@@ -97,7 +94,11 @@ impl World {
     }
 
     /// Checks that a shard that is ahead of the system group raises the alarm without any write.
-    async fn await_alarm_if_ahead(&self, nodes: &[NodeId], client: NodeId) -> OracleResult {
+    async fn await_alarm_if_ahead(
+        self: &Arc<Self>,
+        nodes: &[NodeId],
+        client: NodeId,
+    ) -> OracleResult {
         self.await_reads(nodes).await?;
         let deadline = self.deadline();
         while !self.has_corruption_alarm(client)
@@ -110,18 +111,12 @@ impl World {
     }
 
     /// Waits until each node has an answer from the leader of the system group.
-    async fn await_reads(&self, nodes: &[NodeId]) -> OracleResult {
-        let list = |gateway: Gateway, context| async move { gateway.lease_ids(&context).await };
+    async fn await_reads(self: &Arc<Self>, nodes: &[NodeId]) -> OracleResult {
         for node in nodes {
-            self.retry_request(*node, &format!("{node} lists no leases"), list)
+            self.owe(*node, &format!("{node} lists no leases"), list_leases)
                 .await?;
         }
         Ok(())
-    }
-
-    async fn leases(&self, node: NodeId) -> Option<Vec<i64>> {
-        let list = |gateway: Gateway, context| async move { gateway.lease_ids(&context).await };
-        self.ask(node, list).await?.ok()
     }
 
     /// Tries to grant a lease, and to attach a key in each shard.
@@ -136,11 +131,11 @@ impl World {
     }
 
     /// Repeats the operator's command until `node` accepts it, and returns the new revision.
-    async fn reconcile(&self, node: NodeId) -> Result<Revision, Violation> {
+    async fn reconcile(self: &Arc<Self>, node: NodeId) -> Result<Revision, Violation> {
         let reconcile =
             |gateway: Gateway, context| async move { gateway.reconcile(&context).await };
         let revision = self
-            .retry_request(node, "the shards cannot be reconciled", reconcile)
+            .owe(node, "the shards cannot be reconciled", reconcile)
             .await?;
         self.saw("an operator reconciled the shards");
         Ok(revision)
@@ -148,7 +143,7 @@ impl World {
 
     /// Checks all nodes after a reconciliation at `revision`.
     pub(super) async fn check_reconciled(
-        &self,
+        self: &Arc<Self>,
         nodes: &[NodeId],
         revision: Revision,
     ) -> OracleResult {
@@ -183,7 +178,7 @@ impl World {
 
     /// Describes a shard that `node` cannot use, or that has other leases than the system group; `None` if there is none.
     async fn find_inconsistency(&self, node: NodeId) -> Option<String> {
-        let Some(existing) = self.leases(node).await else {
+        let Some(Ok(existing)) = self.ask(node, list_leases).await else {
             return Some(format!("{node} lists no leases"));
         };
         for lease in LEASES {
@@ -238,18 +233,6 @@ impl World {
         })
         .await
     }
-
-    pub(super) async fn ask<T, F>(
-        &self,
-        node: NodeId,
-        request: impl FnOnce(Gateway, RequestContext) -> F,
-    ) -> NodeResponse<T>
-    where
-        T: Send + 'static,
-        F: Future<Output = Result<T, GatewayError>> + Send + 'static,
-    {
-        self.ask_gateway(node, REQUEST_TIMEOUT, request).await
-    }
 }
 
 /// Returns a data shard whose replica on a node has a higher revision than that of the system group.
@@ -260,4 +243,8 @@ fn shard_ahead(status: &Status) -> Option<ShardId> {
         .iter()
         .find(|it| it.revision > system.revision);
     ahead.map(|it| it.shard)
+}
+
+async fn list_leases(gateway: Gateway, context: RequestContext) -> Result<Vec<i64>, GatewayError> {
+    gateway.lease_ids(&context).await
 }

@@ -45,7 +45,7 @@ impl World {
     }
 
     /// Checks that a disputed cluster takes no write, and that it serves again once the replica of `kept` is chosen.
-    async fn end_dispute(&self, nodes: &[NodeId], kept: NodeId) -> OracleResult {
+    async fn end_dispute(self: &Arc<Self>, nodes: &[NodeId], kept: NodeId) -> OracleResult {
         if self.put_own_name(kept, "%finale".into()).await && !self.states_agree(nodes) {
             let what = format!("{kept} acknowledged a write, although the replicas differ");
             return Err(Violation::new("QUAR", what));
@@ -112,12 +112,11 @@ impl World {
     }
 
     /// Ends the alarm, and repeats that until `node` has applied it. An alarm on that node is then a new one.
-    pub(super) async fn end_corruption_alarm(&self, node: NodeId) -> OracleResult {
+    pub(super) async fn end_corruption_alarm(self: &Arc<Self>, node: NodeId) -> OracleResult {
         let end = |gateway: Gateway, context| async move {
             let ended = gateway.change_corruption_alarm(WHOLE_CLUSTER, false, &context);
             ended.await.map(drop)
         };
-        self.retry_request(node, "the alarm cannot be ended", end)
-            .await
+        self.owe(node, "the alarm cannot be ended", end).await
     }
 }

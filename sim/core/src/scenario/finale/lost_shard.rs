@@ -98,7 +98,7 @@ impl World {
     }
 
     /// Checks that a backup of the survivors has all keys, although some new shard may have no replica yet.
-    async fn check_survivors_of_split(&self, nodes: &[NodeId]) -> OracleResult {
+    async fn check_survivors_of_split(self: &Arc<Self>, nodes: &[NodeId]) -> OracleResult {
         let before = self.count_surviving_keys(nodes).await?;
         let shards = 2 * self.data_shards().len() as u32;
         let split =
@@ -181,7 +181,11 @@ impl World {
     }
 
     /// Repeats the operator's command until `node` accepts it, and returns the new revision.
-    async fn recover_shard(&self, node: NodeId, shard: ShardId) -> Result<Revision, Violation> {
+    async fn recover_shard(
+        self: &Arc<Self>,
+        node: NodeId,
+        shard: ShardId,
+    ) -> Result<Revision, Violation> {
         let recover = move |gateway: Gateway, context| async move {
             let result = gateway.recover_shard(shard, None, true, &context).await;
             // The reply to an earlier attempt may have been lost.
@@ -191,7 +195,7 @@ impl World {
                 .or_else(|error| epoch.map(|it| Some(it.revision)).ok_or(error))
         };
         let what = format!("{shard} cannot be recovered");
-        let revision = self.retry_request(node, &what, recover).await?;
+        let revision = self.owe(node, &what, recover).await?;
         self.saw("an operator recovered a shard from a survivor");
         revision.ok_or_else(|| self.stuck(format!("{what}: the answer has no revision")))
     }

@@ -1,5 +1,9 @@
 //! The [finale](Finale) of a run: a fault beyond the budget, after all other checks. The usual oracles have ended by then.
 //!
+//! Damage, rollbacks and lost machines also strike any number of nodes among the other faults, and `beyond` judges that. But then nobody
+//! knows which writes must survive, so it can demand only service. A finale writes the keys itself, and demands each of them. It runs
+//! last so that its run has the audit too.
+//!
 //! * [`divergence`]: replicas that differ without a majority (QUAR).
 //! * [`disagreement`]: shards that disagree with the system group (QUAR).
 //! * [`lost_shard`]: a shard without a majority, and the survivors of a cluster with shards (QUAR, REST).
@@ -11,28 +15,29 @@ mod divergence;
 mod lost_shard;
 mod rot;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use sisyphus::{
-    gateway::{Gateway, GatewayError, RequestContext, SHARD},
+    gateway::SHARD,
     machine::{Op, Txn},
     types::NodeId,
 };
 use tokio::time::sleep;
 
-use super::waiting::POLL;
 use crate::{
     oracle::{OracleResult, Violation},
     plan::Finale,
-    world::World,
+    world::{POLL, World},
 };
 
 /// The time in which pods without a majority could found a second cluster, in microseconds.
 const FOUNDING_US: u64 = 3_000_000;
 
-/// The time that a node has for one request.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// Returns the put of a key with itself as its value.
+fn own_name(key: &Bytes) -> Txn {
+    Txn::of(Op::put(key.clone(), key.clone()))
+}
 
 impl World {
     /// Runs a finale on the audited cluster, whose nodes have stopped.
@@ -58,9 +63,9 @@ impl World {
         let membership = self.group(SHARD, |group| group.membership.clone());
         let mut lost = Vec::new();
         while lost.len() <= nodes.len() / 2 || membership.has_quorum(|id| !lost.contains(&id)) {
-            lost.push(self.pod_node(lost.len()));
+            lost.push(self.kubernetes.pod_node(lost.len()));
         }
-        (0..lost.len()).for_each(|ordinal| self.lose_volume(ordinal));
+        (0..lost.len()).for_each(|ordinal| self.kubernetes.lose_volume(ordinal));
         self.restart(nodes);
         let end_us = self.now_us() + FOUNDING_US;
         while self.now_us() < end_us {
@@ -88,46 +93,22 @@ impl World {
         }
     }
 
-    /// Repeats a request at the gateway of `node` until it is executed. `what` is the complaint otherwise.
-    async fn retry_request<T: Send + 'static, F>(
-        &self,
-        node: NodeId,
-        what: &str,
-        request: impl Fn(Gateway, RequestContext) -> F,
-    ) -> Result<T, Violation>
-    where
-        F: Future<Output = Result<T, GatewayError>> + Send + 'static,
-    {
-        let attempt = || async {
-            match self.ask(node, &request).await {
-                Some(result) => result.map_err(|error| format!("{what}: {error}")),
-                None => Err(format!("{what}: no response")),
-            }
-        };
-        self.retry(self.deadline(), attempt).await
-    }
-
     /// Writes a key through `node`, with itself as its value. Returns true if that is acknowledged.
     async fn put_own_name(&self, node: NodeId, key: Bytes) -> bool {
-        let put = Txn::of(Op::put(key.clone(), key));
-        let written = self.ask_gateway(node, REQUEST_TIMEOUT, |gateway, context| async move {
-            gateway.transact(put, &context).await.is_ok()
+        let written = self.ask(node, |gateway, context| async move {
+            gateway.transact(own_name(&key), &context).await
         });
-        written.await == Some(true)
+        matches!(written.await, Some(Ok(_)))
     }
 
     /// Does the same until it is acknowledged.
-    async fn insist_on_put(&self, node: NodeId, key: &Bytes) -> OracleResult {
-        let put = |gateway: Gateway, context| {
-            let put = Txn::of(Op::put(key.clone(), key.clone()));
-            async move { gateway.transact(put, &context).await.map(drop) }
-        };
-        self.retry_request(node, &format!("{node} takes no write"), put)
+    async fn insist_on_put(self: &Arc<Self>, node: NodeId, key: &Bytes) -> OracleResult {
+        self.owe_txn(node, &own_name(key), &format!("{node} takes no write"))
             .await
     }
 
     /// Waits until each of these nodes has taken a write.
-    pub(super) async fn await_writes(&self, nodes: &[NodeId]) -> OracleResult {
+    pub(super) async fn await_writes(self: &Arc<Self>, nodes: &[NodeId]) -> OracleResult {
         for node in nodes {
             self.insist_on_put(*node, &"%finale".into()).await?;
         }

@@ -193,7 +193,7 @@ impl World {
     }
 
     /// Starts all nodes, and checks that the first one gets all keys back and removes its damaged segments.
-    async fn await_repair(&self, nodes: &[NodeId], keys: &[Bytes]) -> OracleResult {
+    async fn await_repair(self: &Arc<Self>, nodes: &[NodeId], keys: &[Bytes]) -> OracleResult {
         let first = nodes[0];
         nodes.iter().for_each(|node| self.release(*node));
         self.await_writes(nodes).await?;

@@ -1,6 +1,6 @@
 //! The data of a restore from a running node: the stream of `Maintenance/Snapshot`, as a file or as a backup.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use bytes::Bytes;
 use sisyphus::{
@@ -18,7 +18,10 @@ use sisyphus::{
 use tokio::time::{sleep, timeout};
 use tonic::{Request, Status, metadata::MetadataValue};
 
-use super::sources::{RestoreData, RestoreInput, wanted};
+use super::{
+    Backups,
+    sources::{RestoreData, RestoreInput, wanted},
+};
 use crate::{
     oracle::{
         Violation,
@@ -63,15 +66,16 @@ impl Download {
     }
 }
 
-impl World {
+impl Backups {
     /// Requests a snapshot from the nodes in turn. `None` if none sends one to its end.
     pub(super) async fn download(
-        self: &Arc<Self>,
+        &self,
         source: RestoreSource,
         rng: &mut Rng,
     ) -> Result<Option<RestoreInput>, Violation> {
+        let world = self.world.get();
         let is_own = matches!(source, RestoreSource::Saved | RestoreSource::Snapshot);
-        let mut nodes = self.node_ids();
+        let mut nodes = world.node_ids();
         let first = rng.below(nodes.len() as u64);
         nodes.rotate_left(first as usize);
         for node in nodes.into_iter().take(3) {
@@ -101,16 +105,17 @@ impl World {
     }
 
     async fn request_snapshot(&self, node: NodeId, is_own: bool) -> Option<Download> {
-        let node = self.occupant(self.with_node(node, |state| state.machine));
-        let acknowledged = self.ask_oracles(|oracles| oracles.acknowledged());
+        let world = self.world.get();
+        let node = world.occupant(world.with_node(node, |state| state.machine));
+        let acknowledged = world.ask_oracles(|oracles| oracles.acknowledged());
         let mut request = as_root(SnapshotRequest {});
         if is_own {
             let (name, format) = (OWN_FORMAT.0, MetadataValue::from_static(OWN_FORMAT.1));
             request.metadata_mut().insert(name, format);
         }
-        let incarnation = self.incarnation(node);
-        let (disk, reserve_bytes) = self.server(node)?.scratch_space();
-        let response = self.serve(node, true, |_, services| async move {
+        let incarnation = world.incarnation(node);
+        let (disk, reserve_bytes) = world.server(node)?.scratch_space();
+        let response = world.serve(node, true, |_, services| async move {
             let (service, scratch) = (
                 services.maintenance.clone(),
                 ScratchSpace::new(disk, reserve_bytes),
@@ -137,7 +142,7 @@ impl World {
             sleep(SLOW_READ).await;
         }
         let mut bytes = Vec::new();
-        while let Some(blob) = download.next(self).await? {
+        while let Some(blob) = download.next(&self.world.get()).await? {
             bytes.extend_from_slice(&blob);
         }
         Ok(RestoreData::File {
@@ -147,23 +152,20 @@ impl World {
     }
 
     /// Saves, verifies and prunes as `sicli backup save --keep` does.
-    async fn save(
-        self: &Arc<Self>,
-        download: Download,
-        rng: &mut Rng,
-    ) -> Result<RestoreData, BackupError> {
+    async fn save(&self, download: Download, rng: &mut Rng) -> Result<RestoreData, BackupError> {
+        let world = self.world.get();
         let store = self.object_store(OPERATOR);
         let writer = BackupWriter::begin(&store, &Clock::system(), rng.chance(0.3)).await?;
         let (name, manifest) = self.transfer(download, writer).await?;
         store.verify_or_remove(&name, &manifest, |_| ()).await?;
-        self.backup_event(OPERATOR, BackupEvent::Verified(&name));
-        let place = self.backups.lock().place.clone();
+        self.show_oracles(OPERATOR, BackupEvent::Verified(&name));
+        let place = self.state.lock().place.clone();
         if !place.is_intact(&name) {
             return Err(BackupError::Incomplete(name));
         }
-        let keep = self.plan.backups.map_or(1, |backups| backups.keep);
+        let keep = world.plan.backups.map_or(1, |backups| backups.keep);
         if store.prune(&name, keep).await.is_ok() {
-            self.backup_event(OPERATOR, BackupEvent::Pruned(&name));
+            self.show_oracles(OPERATOR, BackupEvent::Pruned(&name));
         }
         Ok(RestoreData::Stored {
             place,
@@ -178,9 +180,10 @@ impl World {
         mut download: Download,
         mut writer: BackupWriter<'_>,
     ) -> Result<(String, BackupManifest), BackupError> {
+        let world = self.world.get();
         let mut snapshot = SentSnapshot::default();
         loop {
-            match download.next(self).await {
+            match download.next(&self.world.get()).await {
                 Ok(Some(blob)) => snapshot.push(&blob),
                 Ok(None) => break,
                 Err(error) => return writer.abandon().await.and(Err(error)),
@@ -189,7 +192,7 @@ impl World {
                 writer.add_piece(piece).await?;
             }
         }
-        let cluster = self.cluster_id();
+        let cluster = world.cluster_id();
         writer.finish().await?.commit(cluster, None).await
     }
 }

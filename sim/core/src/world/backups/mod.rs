@@ -16,10 +16,10 @@ mod reports;
 mod restores;
 mod sources;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use parking_lot::Mutex;
+use std::{collections::BTreeMap, sync::Arc};
 
 use sisyphus::{config::BackupSchedule, env::Clock, rng::Rng, types::NodeId};
-use tokio::sync::oneshot;
 
 pub(super) use self::{
     graceful_stop::DrainedNode,
@@ -27,7 +27,7 @@ pub(super) use self::{
     restores::RestoredFounder,
     sources::RestoreInput,
 };
-use super::{NO_FAULT, World};
+use super::{NO_FAULT, WorldLink};
 use crate::{
     oracle::{OracleResult, Violation, place::PlaceContents},
     plan::{FaultKind, RestorePlan, RestoreSource, StoreFaults},
@@ -36,20 +36,22 @@ use crate::{
 /// The name of the place in messages.
 const PLACE: &str = "s3://simulated";
 
-/// The interval between two polls.
-const POLL: Duration = Duration::from_millis(20);
-
 /// The intervals of the schedule within which a healed cluster takes a backup. A backup from a clock that was ahead postpones
 /// the next by one, the leader waits one and a half, and nodes may look only once in each.
 const INTERVALS_MAX: u64 = 4;
 
-/// The state of the backups of one cluster.
+/// The object store of one cluster, and the operator who restores from it.
+pub(crate) struct Backups {
+    world: WorldLink,
+    state: Mutex<BackupState>,
+}
+
 #[derive(Default)]
-pub(super) struct Backups {
+struct BackupState {
     /// The files in the object store.
-    pub place: PlaceContents,
+    place: PlaceContents,
     /// The faults of the object store that are in force, by their indices in the plan.
-    pub faults: BTreeMap<usize, StoreFaults>,
+    faults: BTreeMap<usize, StoreFaults>,
     /// The number of requests to the object store so far.
     requests: u64,
     /// The number of failures that each node has reported.
@@ -60,14 +62,36 @@ pub(super) struct Backups {
     last_failure: String,
     /// The number of drills in progress.
     drills: u64,
-    /// The means to stop each serving process gracefully.
-    stop_signals: BTreeMap<NodeId, oneshot::Sender<()>>,
 }
 
-impl World {
+impl Backups {
+    pub(super) fn new(world: WorldLink) -> Arc<Self> {
+        Arc::new(Backups {
+            world,
+            state: Mutex::default(),
+        })
+    }
+
+    /// Takes over the object store of a lost cluster.
+    pub(super) fn inherit(&self, lost: &Backups) {
+        let mut place = lost.state.lock().place.clone();
+        place.cluster += 1;
+        self.state.lock().place = place;
+    }
+
+    /// Begins the fault of the object store with this index.
+    pub(super) fn begin_fault(&self, index: usize, faults: StoreFaults) {
+        self.state.lock().faults.insert(index, faults);
+    }
+
+    /// Ends it.
+    pub(super) fn end_fault(&self, index: usize) {
+        self.state.lock().faults.remove(&index);
+    }
     /// Returns the schedule in the configuration of all nodes.
-    pub(super) fn backup_schedule(&self) -> Option<BackupSchedule> {
-        self.plan.backups.map(|backups| BackupSchedule {
+    pub(super) fn schedule(&self) -> Option<BackupSchedule> {
+        let world = self.world.get();
+        world.plan.backups.map(|backups| BackupSchedule {
             to: PLACE.to_owned(),
             every_ms: backups.every_ms,
             keep: backups.keep,
@@ -77,21 +101,24 @@ impl World {
 
     /// Returns the true wall time at which the run began, in milliseconds since 1970.
     fn epoch_ms(&self) -> u64 {
-        Clock::system().wall_ms() - self.now_us() / 1_000
+        let world = self.world.get();
+        Clock::system().wall_ms() - world.now_us() / 1_000
     }
 
     /// Restores data beside the running cluster, as the fault with this index says, and checks the result.
     pub(super) async fn drill(self: Arc<Self>, index: usize) {
-        self.backups.lock().drills += 1;
-        let drill = self.run_drill(&self.plan.faults[index].what, self.operator_rng(index));
+        let world = self.world.get();
+        self.state.lock().drills += 1;
+        let drill = self.run_drill(&world.plan.faults[index].what, world.operator_rng(index));
         if let Err(violation) = Box::pin(drill).await {
-            self.report(violation);
+            world.report(violation);
         }
-        self.backups.lock().drills -= 1;
+        self.state.lock().drills -= 1;
     }
 
     /// Restores the latest backup with all of its log, into one shard and into several, and checks the results.
-    pub(crate) async fn replay_archive(self: &Arc<Self>) -> OracleResult {
+    pub(crate) async fn replay_archive(&self) -> OracleResult {
+        let world = self.world.get();
         let drill = FaultKind::Drill {
             restore: RestorePlan {
                 source: RestoreSource::UntilLatest,
@@ -101,14 +128,15 @@ impl World {
             shards: Some(2),
             damaged: false,
         };
-        if self.run_drill(&drill, self.operator_rng(NO_FAULT)).await? {
-            self.saw("the archive of a healed cluster with shards was replayed");
+        if self.run_drill(&drill, world.operator_rng(NO_FAULT)).await? {
+            world.saw("the archive of a healed cluster with shards was replayed");
         }
         Ok(())
     }
 
     /// Takes the steps of a drill. Returns true if data was restored.
-    async fn run_drill(self: &Arc<Self>, drill: &FaultKind, rng: Rng) -> Result<bool, Violation> {
+    async fn run_drill(&self, drill: &FaultKind, rng: Rng) -> Result<bool, Violation> {
+        let world = self.world.get();
         let FaultKind::Drill {
             restore,
             power_losses,
@@ -124,7 +152,13 @@ impl World {
         if damaged {
             input.damage(&mut rng.fork("damage"));
         }
-        let founder = self.restore(self, &input, (NodeId(1), restore.bump), power_losses, &rng);
+        let founder = self.restore(
+            &world,
+            &input,
+            (NodeId(1), restore.bump),
+            power_losses,
+            &rng,
+        );
         let Some(founder) = founder.await? else {
             return Ok(false);
         };
@@ -134,29 +168,24 @@ impl World {
         Ok(true)
     }
 
-    /// Waits for the drills in progress, and checks that the cluster completes a backup after it was healed at `healed_us`.
-    pub(crate) async fn await_backup(&self, healed_us: u64) -> OracleResult {
-        let every_ms = self.plan.backups.map(|backups| backups.every_ms);
+    /// Waits for the drills in progress, and checks that the cluster completes a backup after `since_us`.
+    pub(crate) async fn await_backup(&self, since_us: u64) -> OracleResult {
+        let world = self.world.get();
+        let every_ms = world.plan.backups.map(|backups| backups.every_ms);
         // A clock that was ahead may have dated backups into a future that is as long as the fault phase.
-        let extra_ms = self.plan.safety_ms + INTERVALS_MAX * every_ms.unwrap_or(0);
-        let deadline = self.deadline() + extra_ms * 1_000;
-        while !self.has_failed() {
-            let what = {
-                let backups = self.backups.lock();
-                if every_ms.is_some() && backups.completed_us <= healed_us {
-                    format!("no backup appears; last failure: {}", backups.last_failure)
-                } else if backups.drills > 0 {
-                    "a restore does not end".to_owned()
-                } else {
-                    break;
-                }
-            };
-            if self.now_us() > deadline {
-                let what = format!("after all faults ended, {what}");
-                return Err(Violation::new("LIVE", what));
+        let extra_ms = world.plan.safety_ms + INTERVALS_MAX * every_ms.unwrap_or(0);
+        let deadline = world.deadline() + extra_ms * 1_000;
+        let attempt = || async {
+            let backups = self.state.lock();
+            match every_ms {
+                Some(_) if backups.completed_us <= since_us => Err(format!(
+                    "no backup appears; last failure: {}",
+                    backups.last_failure
+                )),
+                _ if backups.drills > 0 => Err("a restore does not end".to_owned()),
+                _ => Ok(()),
             }
-            tokio::time::sleep(POLL).await;
-        }
-        Ok(())
+        };
+        world.retry(deadline, attempt).await
     }
 }

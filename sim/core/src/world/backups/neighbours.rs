@@ -12,11 +12,10 @@ use sisyphus::{
     types::{LogPosition, NodeId},
 };
 
-use super::object_store::PlaceCopy;
+use super::{Backups, object_store::PlaceCopy};
 use crate::{
     draw::{Stream, draw},
     oracle::place::{ABANDONED, MANIFEST, PlaceContents, StoredFile},
-    world::World,
 };
 
 /// The age of the other cluster's backup.
@@ -34,23 +33,24 @@ const FOREIGN: [(BackupFile<'static>, &str); 5] = [
     (("2001-03-03T000000.000Z", MANIFEST), r#"{"format":"tar"}"#),
 ];
 
-impl World {
+impl Backups {
     /// Fills a crowded place, before the first cluster starts.
     pub(crate) async fn crowd_place(&self) {
-        if !self.plan.backups.is_some_and(|backups| backups.crowded) {
+        let world = self.world.get();
+        if !world.plan.backups.is_some_and(|backups| backups.crowded) {
             return;
         }
         let (store, copy) = PlaceCopy::open(PlaceContents::default());
         let clock = Clock::system();
         let offsets_ms = [-200_000_000, -60_000, 60_000];
-        clock.set_skew(*draw(self.plan.seed, NEIGHBOUR, 0).pick(&offsets_ms), 0);
+        clock.set_skew(*draw(world.plan.seed, NEIGHBOUR, 0).pick(&offsets_ms), 0);
         let saved = Box::pin(self.save_other_cluster(&store, &clock)).await;
         saved.expect("neither disk nor destination fails");
         let mut place = copy.0.lock().clone();
         for (file, text) in FOREIGN {
             place.insert(file, StoredFile::new(file.1, text.into(), None));
         }
-        self.backups.lock().place = place;
+        self.state.lock().place = place;
     }
 
     /// Saves a cluster that has the same name, and has applied one entry.
@@ -59,8 +59,9 @@ impl World {
         store: &BackupStore,
         clock: &Clock,
     ) -> Result<(), BackupError> {
+        let world = self.world.get();
         let disk = Arc::new(MemDisk::default());
-        let mut machine = Machine::open(disk, "other", &self.plan.limits).await?;
+        let mut machine = Machine::open(disk, "other", &world.plan.limits).await?;
         let member = Member {
             started: true,
             data_dir_id: 7,
@@ -76,17 +77,18 @@ impl World {
         while let Some(piece) = snapshot.next_piece(1 << 16).await? {
             writer.add_piece(piece).await?;
         }
-        let cluster = self.cluster_id();
+        let cluster = world.cluster_id();
         writer.finish().await?.commit(cluster, None).await.map(drop)
     }
 
     /// Adds the neighbours of a file that is being written to a crowded place: a note of the operator beside every other
     /// manifest, and an old abandoned backup of the cluster.
     pub(super) fn add_neighbours(&self, (folder, name): BackupFile<'_>, new: &StoredFile) {
-        if !self.plan.backups.is_some_and(|backups| backups.crowded) {
+        let world = self.world.get();
+        if !world.plan.backups.is_some_and(|backups| backups.crowded) {
             return;
         }
-        let mut backups = self.backups.lock();
+        let mut backups = self.state.lock();
         let is_noted = backups.requests.is_multiple_of(2);
         let place = &mut backups.place;
         if name == MANIFEST && is_noted {

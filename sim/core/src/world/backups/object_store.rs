@@ -16,7 +16,7 @@ use sisyphus::{
     types::NodeId,
 };
 
-use super::PLACE;
+use super::{Backups, PLACE};
 use crate::{
     draw::{Stream, draw, fingerprint, happens},
     oracle::{
@@ -50,10 +50,10 @@ struct ArrivedRequest {
     rng: Rng,
 }
 
-impl World {
+impl Backups {
     /// Returns the place of backups for a node, or for the operator.
-    pub(super) fn object_store(self: &Arc<Self>, author: NodeId) -> BackupStore {
-        let world = Arc::downgrade(self);
+    pub(super) fn object_store(&self, author: NodeId) -> BackupStore {
+        let world = self.world.0.clone();
         store_on(Arc::new(ObjectStoreClient { world, author }), PLACE)
     }
 }
@@ -90,7 +90,7 @@ impl ArrivedRequest {
     }
 
     fn look<T>(&self, at: impl FnOnce(&PlaceContents) -> T) -> T {
-        at(&self.world.backups.lock().place)
+        at(&self.world.backups.state.lock().place)
     }
 }
 
@@ -99,7 +99,7 @@ impl ObjectStoreClient {
     async fn send(&self) -> Result<ArrivedRequest, MediumError> {
         let world = self.world.upgrade().expect("tasks end before their world");
         let (number, faults) = {
-            let mut backups = world.backups.lock();
+            let mut backups = world.backups.state.lock();
             backups.requests += 1;
             let faults = backups.faults.values().next_back().copied();
             (backups.requests, faults.unwrap_or_default())
@@ -119,7 +119,7 @@ impl ObjectStoreClient {
 
     /// Writes a file, or deletes it. Never returns if a fault ends the process at this event.
     async fn change(&self, world: &World, file: BackupFile<'_>, bytes: Option<Bytes>) {
-        let cluster = world.backups.lock().place.cluster;
+        let cluster = world.backups.state.lock().place.cluster;
         let new = bytes.map(|bytes| StoredFile::new(file.1, bytes, Some(cluster)));
         let (event, trigger, verb) = match &new {
             Some(new) => (
@@ -140,30 +140,31 @@ impl ObjectStoreClient {
         let detail = || json!({ "text": format!("{PLACE}/{}/{} is {verb}", file.0, file.1) });
         let numbers = [fingerprint(file.1.as_bytes()), u64::from(new.is_some())];
         world.note(source, "object-changed", &numbers, detail);
-        world.backup_event(self.author, event);
+        world.backups.show_oracles(self.author, event);
         match new {
             Some(new) => {
                 let mark = (file.1 == LOG_MARK).then(|| new.mark()).flatten();
                 if let Some(time_ms) = mark.and_then(|mark| mark["time_ms"].as_u64()) {
-                    world.archived_until(self.author, time_ms);
+                    world.backups.archived_until(self.author, time_ms);
                 }
-                world.add_neighbours(file, &new);
-                world.backups.lock().place.insert(file, new);
+                world.backups.add_neighbours(file, &new);
+                world.backups.state.lock().place.insert(file, new);
             }
-            None => world.backups.lock().place.remove(file),
+            None => world.backups.state.lock().place.remove(file),
         }
-        if self.author != OPERATOR && !world.trigger(self.author, trigger) {
+        if self.author != OPERATOR && !world.backups.trigger(self.author, trigger) {
             pending::<()>().await;
         }
     }
 }
 
-impl World {
+impl Backups {
     /// Counts an event of a running node, and injects the faults that wait for it. Returns false if they end its process.
     fn trigger(&self, node: NodeId, event: NodeEvent) -> bool {
-        let incarnation = self.incarnation(node);
-        self.count_event(node, event);
-        self.is_alive(node, incarnation)
+        let world = self.world.get();
+        let incarnation = world.incarnation(node);
+        world.count_event(node, event);
+        world.is_alive(node, incarnation)
     }
 }
 

@@ -20,7 +20,7 @@ use sisyphus::{
 };
 
 use super::{
-    LoneNode, lone_config,
+    Backups, LoneNode, lone_config,
     object_store::PlaceCopy,
     sources::{RestoreData, RestoreInput},
 };
@@ -117,7 +117,7 @@ impl RestoreInput {
     }
 }
 
-impl World {
+impl Backups {
     /// Restores the data directory of a founder from data of the cluster of `origin`, with the flag `--bump-revision`, and
     /// checks it. `None` if the restore fails, and may.
     pub(in crate::world) async fn restore(
@@ -128,11 +128,12 @@ impl World {
         power_losses: u64,
         rng: &Rng,
     ) -> Result<Option<RestoredFounder>, Violation> {
+        let world = self.world.get();
         let mut rng = rng.fork(&founder.to_string());
         let description = &input.wanted.description;
         let wrong = |what| Violation::new("REST", format!("restoring {description}: {what}"));
         let (config, bench) = (
-            self.founder_config(founder),
+            world.founder_config(founder),
             Workbench::new(founder, &mut rng),
         );
         let mut attempt = 0;
@@ -144,7 +145,7 @@ impl World {
             let (data, node) = (input.data.clone(), node_config(&config, &local));
             let result = bench.run(|disk| run_tool(data, node, disk, bump, 1)).await;
             let text = || json!({ "text": format!("{founder} restores {description}") });
-            self.note(EventSource::World, "data-restored", &[attempt], text);
+            world.note(EventSource::World, "data-restored", &[attempt], text);
             let failure = match result {
                 Some(Ok(revision)) => break Some(revision),
                 Some(Err(RestoreFailure::NotEmpty)) if attempt > 0 => break None,
@@ -158,10 +159,10 @@ impl World {
                 .await
                 .map_err(wrong)?;
             if failure.is_some() {
-                self.saw("a restore was refused");
+                world.saw("a restore was refused");
                 return Ok(None);
             }
-            self.saw("a restore was repeated after a power loss");
+            world.saw("a restore was repeated after a power loss");
             attempt += 1;
         };
         let ahead = input.revisions_ahead(bump);
@@ -175,8 +176,8 @@ impl World {
         let through =
             origin.ask_oracles(|oracles| oracles.check_restored(&input.wanted, &image))?;
         let kinds = origin.ask_oracles(|oracles| oracles.state_kinds(through));
-        (self.monitor.lock().rare.matrix).record(StateTransition::Restore, kinds);
-        self.saw(match (&input.data, image.index) {
+        (world.monitor.lock().rare.matrix).record(StateTransition::Restore, kinds);
+        world.saw(match (&input.data, image.index) {
             (RestoreData::Stored { until: None, .. }, _) => "a backup was restored",
             (RestoreData::Stored { .. }, _) => "an archived log was replayed",
             (RestoreData::File { .. }, Some(_)) => "a snapshot file was restored",

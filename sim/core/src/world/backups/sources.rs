@@ -1,7 +1,5 @@
 //! The data of a restore from the place of backups or from the disk of a survivor, chosen as `sicli backup` does.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use sisyphus::{
     backup::{BackupCatalog, BackupManifest, DefaultBackup, RestorePoint, save_survivors},
@@ -12,10 +10,9 @@ use sisyphus::{
     types::{Index, NodeId},
 };
 
-use super::object_store::PlaceCopy;
+use super::{Backups, object_store::PlaceCopy};
 use crate::{
     disk::Drive,
-    draw::{Stream, draw},
     oracle::{
         OracleResult, Violation,
         backups::{WantedState, WantedTime},
@@ -25,9 +22,6 @@ use crate::{
     stored_state::read_log,
     world::World,
 };
-
-/// The decisions of an operator.
-const OPERATOR: Stream = Stream::new("operator");
 
 /// The data of a restore, and the result that is owed.
 #[derive(Clone)]
@@ -96,42 +90,29 @@ fn violation(what: impl ToString) -> Violation {
     Violation::new("REST", what.to_string())
 }
 
-impl World {
-    /// Returns the random numbers of the operator who handles the fault with this index.
-    pub(in crate::world) fn operator_rng(&self, index: usize) -> Rng {
-        draw(self.seed.get(), OPERATOR, self.plan.salt(index))
-    }
-
+impl Backups {
     /// Obtains the data of a restore. `None` if there is none.
     pub(in crate::world) async fn obtain(
-        self: &Arc<Self>,
+        &self,
         source: RestoreSource,
         rng: &Rng,
     ) -> Result<Option<RestoreInput>, Violation> {
+        let world = self.world.get();
         let mut rng = rng.fork("source");
         if source.needs_cluster() {
             return Box::pin(self.download(source, &mut rng)).await;
         }
         if source != RestoreSource::Survivor {
-            let place = self.backups.lock().place.clone();
+            let place = self.state.lock().place.clone();
             return Box::pin(self.choose_backup(place, source, &mut rng)).await;
         }
-        for node in self.survivors(&mut rng) {
-            let drive = self.drive(node).image(rng.next_u64());
+        for node in world.survivors(&mut rng) {
+            let drive = world.drive(node).image(rng.next_u64());
             if let Some(input) = Box::pin(self.save_survivor(node, &drive)).await? {
                 return Ok(Some(input));
             }
         }
         Ok(None)
-    }
-
-    /// Returns the members whose drives are sound, beginning with a random one.
-    pub(in crate::world) fn survivors(&self, rng: &mut Rng) -> Vec<NodeId> {
-        let mut nodes = self.node_ids();
-        let first = rng.below(nodes.len() as u64);
-        nodes.rotate_left(first as usize);
-        nodes.retain(|node| self.is_sound(*node) && !self.is_returning(*node));
-        nodes
     }
 
     /// Saves the data directory of a node, into the place. `None` if it has no usable state.
@@ -140,9 +121,10 @@ impl World {
         node: NodeId,
         drive: &Drive,
     ) -> Result<Option<RestoreInput>, Violation> {
+        let world = self.world.get();
         let (store, copy) = PlaceCopy::open(PlaceContents::default());
         let state = match Box::pin(read_survivors(vec![drive.boot()], &Limits::default())).await {
-            Err(SurvivorsError::Unusable(_, error)) if Self::is_unfit_survivor(&error) => {
+            Err(SurvivorsError::Unusable(_, error)) if World::is_unfit_survivor(&error) => {
                 return Ok(None);
             }
             read => read.map_err(|error| violation(format!("{node} is not read: {error}")))?,
@@ -150,11 +132,11 @@ impl World {
         let saved = save_survivors(&store, state, &Clock::system(), |_| ()).await;
         let (name, manifest) =
             saved.map_err(|error| violation(format!("{node} is not saved: {error}")))?;
-        let log = read_log(drive, &self.plan.limits)
+        let log = read_log(drive, &world.plan.limits)
             .await
             .map_err(violation)?;
         let place = copy.0.lock().clone();
-        (self.backups.lock().place.folders).extend(place.folders.clone());
+        (self.state.lock().place.folders).extend(place.folders.clone());
         let last = log.tail.last().map_or(log.applied, |entry| entry.at.index);
         Ok(Some(RestoreInput {
             wanted: WantedState {
@@ -178,6 +160,7 @@ impl World {
         source: RestoreSource,
         rng: &mut Rng,
     ) -> Result<Option<RestoreInput>, Violation> {
+        let world = self.world.get();
         check_list(&place).await?;
         let Some(until) = self.draw_moment(&place, source, rng) else {
             return Ok(None);
@@ -202,7 +185,7 @@ impl World {
             Some(RestorePoint::Latest) => wanted.entries = reach..=Index::MAX,
             Some(RestorePoint::Revision(revision)) => {
                 wanted.revision = Some(revision);
-                let archived = self.ask_oracles(|oracles| oracles.revision_after(reach));
+                let archived = world.ask_oracles(|oracles| oracles.revision_after(reach));
                 // The operator is also told a last revision, which is owed.
                 let store = PlaceCopy::open(place.clone()).0;
                 let told = store.last_restorable(&name, &manifest).await;
@@ -240,13 +223,14 @@ impl World {
         source: RestoreSource,
         rng: &mut Rng,
     ) -> Option<Option<RestorePoint>> {
+        let world = self.world.get();
         let manifests: Vec<_> = place.backups().map(|(_, manifest)| manifest).collect();
         let revision = manifests.iter().map(|it| it.contents.revision).min()?;
         let time_ms = manifests.iter().map(|it| it.time_ms()).min()?;
         Some(match source {
             RestoreSource::UntilLatest => Some(RestorePoint::Latest),
             RestoreSource::UntilRevision => {
-                let latest = self.ask_oracles(|oracles| oracles.revision_applied());
+                let latest = world.ask_oracles(|oracles| oracles.revision_applied());
                 Some(RestorePoint::Revision(rng.between(revision, latest + 1)))
             }
             RestoreSource::UntilTime => {

@@ -21,7 +21,7 @@ use crate::{
     stored_state::{committed_tail, falsify},
     trace::EventSource,
     workbench::Workbench,
-    world::{World, processes::Falsification},
+    world::{World, failure_policy::Copies, processes::Falsification},
 };
 
 /// Returns true if a millisecond more in an entry changes no deadline of a key, neither in it nor in the next one.
@@ -81,7 +81,7 @@ impl World {
     /// Returns the status of a node that runs, and that the cluster can do without.
     fn damageable_status(&self, node: NodeId) -> Option<RaftStatus> {
         let raft = self.server(node)?.standing(SHARD);
-        raft.filter(|_| self.may_damage(node) && self.is_sound(node))
+        raft.filter(|_| self.tolerates_loss_of(node, Copies::Majority) && self.is_sound(node))
     }
 
     /// Returns the committed entries that the flushed state of `node` lacks, up to one whose log time may be wrong.

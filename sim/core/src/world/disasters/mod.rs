@@ -45,7 +45,7 @@ const LOGIN: Stream = Stream::new("operator login");
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The most logins before a disaster. An administrator may not have enabled them yet.
-const LOGINS_MAX: u32 = 10;
+const LOGINS_MAX: usize = 30;
 
 /// The pause between two such requests.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -88,14 +88,14 @@ impl World {
         let (mut download, mut token) = (None, None);
         if let DisasterRemedy::Restore { restore, .. } = remedy {
             // The key of a JWT is part of the configuration, which the next cluster shares.
-            let logins = if self.plan.users && !self.plan.api.jwt {
-                LOGINS_MAX
-            } else {
-                0
-            };
-            token = self.insist_on_login(logins).await;
+            if self.plan.users && !self.plan.api.jwt {
+                token = self.insist_on_login(LOGINS_MAX).await;
+            }
             if restore.source.needs_cluster() {
-                let obtained = self.obtain(restore.source, &self.operator_rng(fault)).await;
+                let obtained = self
+                    .backups
+                    .obtain(restore.source, &self.operator_rng(fault))
+                    .await;
                 download = obtained.unwrap_or_else(|violation| {
                     self.report(violation);
                     None
@@ -125,14 +125,12 @@ impl World {
     }
 
     /// Returns the first token that so many logins yield, during the faults.
-    async fn insist_on_login(self: &Arc<Self>, attempts: u32) -> Option<String> {
-        for _ in 0..attempts {
-            match self.log_in().await {
-                None if !self.is_healed() => sleep(REQUEST_TIMEOUT).await,
-                token => return token,
-            }
-        }
-        None
+    async fn insist_on_login(self: &Arc<Self>, attempts: usize) -> Option<String> {
+        let attempt = |number, _| async move {
+            let token = self.log_in().await;
+            (token.is_some() || number + 1 >= attempts || self.is_healed()).then_some(token)
+        };
+        self.at_each_node(attempt).await?
     }
 
     /// Returns a token of the root user, if clients have to log in and the leader issues one.
@@ -185,7 +183,7 @@ impl World {
 
     /// Checks that a token of the lost cluster is refused, once this one has issued its own.
     async fn check_old_token(self: Arc<Self>, token: String) {
-        if self.insist_on_login(u32::MAX).await.is_none() {
+        if self.insist_on_login(usize::MAX).await.is_none() {
             return;
         }
         for node in self.node_ids() {

@@ -15,6 +15,7 @@ use sisyphus::{
 use super::{Disaster, PAUSE};
 use crate::{
     disk::Drive,
+    draw::{Stream, draw},
     oracle::{OracleResult, Violation, backups::Inheritance},
     plan::{DisasterRemedy, FaultKind, Plan, RestorePlan, RestoreSource},
     stored_state::read_log,
@@ -30,6 +31,9 @@ const FALLBACK: RestorePlan = RestorePlan {
 
 /// The number of election timeouts for which founders with different data run.
 const MIXED_ELECTIONS: u32 = 4;
+
+/// The decisions of an operator.
+const OPERATOR: Stream = Stream::new("operator");
 
 impl World {
     /// Ends this world, and returns that of the next cluster, started. Errors: a tool has broken its promise.
@@ -168,12 +172,12 @@ impl World {
         let origin = origin.unwrap_or_else(|| self.clone());
         let planned = match restore.source.needs_cluster() {
             true => disaster.download,
-            false => origin.obtain(restore.source, rng).await?,
+            false => origin.backups.obtain(restore.source, rng).await?,
         };
         let (mut input, mut founders) = (planned, Vec::new());
         for is_fallback in [false, true] {
             if is_fallback && founders.is_empty() {
-                input = origin.obtain(FALLBACK.source, rng).await?;
+                input = origin.backups.obtain(FALLBACK.source, rng).await?;
             }
             for node in self.plan.node_ids().skip(founders.len()) {
                 let Some(input) = &input else {
@@ -181,7 +185,9 @@ impl World {
                 };
                 // One founder is enough to try the steps of the tool.
                 let losses = disaster.power_losses * u64::from(node.0 == self.plan.nodes);
-                let restored = self.restore(&origin, input, (node, restore.bump), losses, rng);
+                let restored =
+                    self.backups
+                        .restore(&origin, input, (node, restore.bump), losses, rng);
                 match restored.await? {
                     Some(founder) => founders.push(founder),
                     None => break,
@@ -202,7 +208,7 @@ impl World {
         if mixed && founders.len() > 1 {
             let odd = (NodeId(1), Some(restore.bump.map_or(0, |bump| bump + 1)));
             let (input, rng) = (input.without_import(), rng.fork("odd"));
-            if let Some(odd) = self.restore(&origin, &input, odd, 0, &rng).await? {
+            if let Some(odd) = self.backups.restore(&origin, &input, odd, 0, &rng).await? {
                 Box::pin(self.start_mixed(&founders, &odd.drive)).await?;
             }
         }
@@ -278,6 +284,20 @@ impl World {
         mixed.vacate().await;
         mixed.pass_record_to(self);
         violation.map_or(Ok(()), Err)
+    }
+
+    /// Returns the random numbers of the operator who handles the fault with this index.
+    pub(in crate::world) fn operator_rng(&self, index: usize) -> Rng {
+        draw(self.seed.get(), OPERATOR, self.plan.salt(index))
+    }
+
+    /// Returns the members whose drives are sound, beginning with a random one.
+    pub(in crate::world) fn survivors(&self, rng: &mut Rng) -> Vec<NodeId> {
+        let mut nodes = self.node_ids();
+        let first = rng.below(nodes.len() as u64);
+        nodes.rotate_left(first as usize);
+        nodes.retain(|node| self.is_sound(*node) && !self.is_returning(*node));
+        nodes
     }
 }
 

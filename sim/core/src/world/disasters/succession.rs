@@ -97,9 +97,7 @@ impl World {
         let next = World::after(Some(self), plan, notes, oracles, burst_client);
         self.pass_record_to(&next);
         next.bursts.lock().count = self.bursts.lock().count;
-        let mut place = self.backups.lock().place.clone();
-        place.cluster += 1;
-        next.backups.lock().place = place;
+        next.backups.inherit(&self.backups);
         let mut ancestors = self.disasters.ancestors.lock().clone();
         ancestors.push(self.clone());
         *next.disasters.ancestors.lock() = ancestors;
@@ -135,11 +133,7 @@ impl World {
     /// Starts a cluster whose only member is `survivor` of the world `lost`, on this drive.
     pub(super) fn start_survivor(self: &Arc<Self>, lost: &World, survivor: NodeId, drive: &Drive) {
         self.drive(survivor).load(drive);
-        {
-            let (before, mut fleet) = (lost.fleet.lock(), self.fleet.lock());
-            fleet.slots = BTreeMap::from([(1, survivor)]);
-            fleet.spares_taken = before.spares_taken;
-        }
+        self.fleet.lock().slots = BTreeMap::from([(1, survivor)]);
         for node in self.plan.node_ids().filter(|node| *node != survivor) {
             self.register_lost(node, self.founder_launch(node));
             self.note(EventSource::Node(node), "stopped", &[], || json!({}));

@@ -18,7 +18,7 @@ use super::{PAUSE, REQUEST_TIMEOUT};
 use crate::{
     oracle::Violation,
     trace::EventSource,
-    world::{World, processes::Falsification},
+    world::{World, failure_policy::Copies, processes::Falsification},
 };
 
 /// The key, which is outside the ranges of all clients.
@@ -42,7 +42,10 @@ impl World {
                 if let Some(group) = self.monitor.lock().groups.get_mut(&SHARD) {
                     group.value_written = group.executed;
                 }
-            } else if self.may_lose_needed(node) && self.drive(node).falsify("shard-", VALUE) {
+            } else if self.impaired().is_empty()
+                && self.tolerates_loss_of(node, Copies::One)
+                && self.drive(node).falsify("shard-", VALUE)
+            {
                 self.begin_falsehood(node, Falsification::Value);
                 let detail = || json!({ "text": format!("a value of {node} is falsified") });
                 self.note(EventSource::World, "value-falsified", &[node.0], detail);

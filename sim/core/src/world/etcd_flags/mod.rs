@@ -11,7 +11,6 @@ use sisyphus::{cluster::AdminCommand, types::NodeId};
 
 use super::{
     World,
-    failure_policy::MemberChange,
     fleet::{LaunchSpec, address_of},
     membership::peer_url,
 };
@@ -88,7 +87,7 @@ impl World {
 
     /// Runs `member update`, and restarts `node` at the new port. Its flags keep the old URL.
     pub(super) async fn update_member(self: Arc<Self>, node: NodeId) {
-        if !self.is_known_everywhere(node) || !self.begin_change(MemberChange::Update) {
+        if !self.is_known_everywhere(node) || !self.begin_change() {
             return;
         }
         let mut peer = self.listening_url(node);

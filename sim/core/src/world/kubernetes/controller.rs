@@ -6,6 +6,7 @@ use madsim::net::NetSim;
 use sisyphus::types::NodeId;
 
 use super::{
+    Kubernetes,
     objects::{KubernetesObjects, Pod, PodDeletion, SET, SetStatus},
     turns::TurnOracle,
 };
@@ -41,22 +42,23 @@ struct SetController<'a> {
     deleted: Vec<NodeId>,
 }
 
-impl World {
+impl Kubernetes {
     /// Runs the controller and the kubelets until the run ends.
     pub(super) async fn control_pods(self: Arc<Self>) {
+        let world = self.world.get();
         let mut controller = SetController {
-            world: &self,
-            values: self.plan.deployment.chart().expect("the servers are pods"),
+            world: &world,
+            values: world.plan.deployment.chart().expect("the servers are pods"),
             turns: TurnOracle::default(),
             acted_on: (0, 0),
             supervised: BTreeSet::new(),
             deleted: Vec::new(),
         };
         loop {
-            let verdict = controller.act(&mut self.kubernetes.objects.lock());
-            self.check(|_| verdict);
+            let verdict = controller.act(&mut self.objects.lock());
+            world.check(|_| verdict);
             for node in controller.deleted.drain(..) {
-                self.count_event(node, NodeEvent::PodDeleted);
+                world.count_event(node, NodeEvent::PodDeleted);
             }
             tokio::time::sleep(ROUND).await;
         }
@@ -64,14 +66,15 @@ impl World {
 
     /// Begins the deletion of a pod. Returns false if there is none, or if it is being deleted.
     pub(super) fn delete_pod(&self, objects: &mut KubernetesObjects, ordinal: usize) -> bool {
+        let world = self.world.get();
         let pod = objects.pods.get_mut(&ordinal);
         let Some(pod) = pod.filter(|pod| pod.deletion.is_none()) else {
             return false;
         };
-        self.tell("kubernetes", || format!("pod {ordinal} is deleted"));
-        let pre_stop_ms = self.plan.deployment.chart().map_or(0, |it| it.pre_stop_ms);
+        world.tell("kubernetes", || format!("pod {ordinal} is deleted"));
+        let pre_stop_ms = world.plan.deployment.chart().map_or(0, |it| it.pre_stop_ms);
         pod.deletion = Some(PodDeletion {
-            signal_ms: self.now_ms() + pre_stop_ms,
+            signal_ms: world.now_ms() + pre_stop_ms,
             is_signalled: false,
             grace_s: match objects.templates[pod.revision].is_legacy {
                 true => LEGACY_GRACE_S,
@@ -95,7 +98,7 @@ impl SetController<'_> {
         // The status describes the previous round: the controller deletes a pod before it writes the status.
         self.write_status(objects);
         for ordinal in 0..PODS_MAX {
-            let node = world.pod_node(ordinal);
+            let node = world.kubernetes.pod_node(ordinal);
             if world.with_node(node, |state| std::mem::take(&mut state.has_obeyed_signal)) {
                 verdict = verdict.and(self.turns.stopped(world, objects, &roster, ordinal));
             }
@@ -152,8 +155,8 @@ impl SetController<'_> {
     }
 
     fn delete(&mut self, objects: &mut KubernetesObjects, ordinal: usize) {
-        if self.world.delete_pod(objects, ordinal) {
-            self.deleted.push(self.world.pod_node(ordinal));
+        if self.world.kubernetes.delete_pod(objects, ordinal) {
+            self.deleted.push(self.world.kubernetes.pod_node(ordinal));
         }
     }
 
@@ -161,9 +164,12 @@ impl SetController<'_> {
     fn run_pod(&mut self, objects: &mut KubernetesObjects, ordinal: usize) {
         let world = self.world;
         let mut pod = objects.pods[&ordinal];
-        let node = world.pod_node(ordinal);
+        let node = world.kubernetes.pod_node(ordinal);
         let now = world.now_ms();
-        pod.ready_ms = pod.ready_ms.or(Some(now)).filter(|_| world.is_ready(node));
+        pod.ready_ms = pod
+            .ready_ms
+            .or(Some(now))
+            .filter(|_| world.kubernetes.is_ready(node));
         if pod.deletion.is_some() && self.supervised.remove(&ordinal) {
             world.hold(node);
         }
@@ -172,7 +178,7 @@ impl SetController<'_> {
             Some(_) if !world.is_running(node) => {
                 objects.pods.remove(&ordinal);
                 if self.values.deletes_volumes && objects.lacks(ordinal) {
-                    world.lose_volume(ordinal);
+                    world.kubernetes.lose_volume(ordinal);
                 }
                 return;
             }
@@ -193,7 +199,7 @@ impl SetController<'_> {
         let template = &objects.templates[objects.pods[&ordinal].revision];
         let has_secrets = objects.generated.is_some() || !template.uses_generated_secret();
         if has_secrets && self.supervised.insert(ordinal) {
-            let node = self.world.pod_node(ordinal);
+            let node = self.world.kubernetes.pod_node(ordinal);
             let secrets = objects.resolve(template);
             self.world.with_node(node, |state| state.secrets = secrets);
             self.world.release(node);
@@ -203,7 +209,7 @@ impl SetController<'_> {
     /// Makes the pods that exist or are to exist the nodes that clients and faults address.
     fn assign_slots(&self, objects: &KubernetesObjects) {
         let is_present = |pod: &usize| *pod < objects.replicas || objects.pods.contains_key(pod);
-        let slot = |ordinal| (ordinal as u64 + 1, self.world.pod_node(ordinal));
+        let slot = |ordinal| (ordinal as u64 + 1, self.world.kubernetes.pod_node(ordinal));
         let slots = (0..PODS_MAX).filter(is_present).map(slot).collect();
         if objects.replicas > 0 {
             self.world.fleet.lock().slots = slots;
@@ -214,7 +220,8 @@ impl SetController<'_> {
     fn route(&self, objects: &KubernetesObjects) {
         let pods = objects.pods.iter();
         let ready = pods.filter(|(_, pod)| pod.ready_ms.is_some() && pod.deletion.is_none());
-        let mut ready = Vec::from_iter(ready.map(|(ordinal, _)| self.world.pod_node(*ordinal)));
+        let mut ready =
+            Vec::from_iter(ready.map(|(ordinal, _)| self.world.kubernetes.pod_node(*ordinal)));
         draw(self.world.seed.get(), SERVICE, self.world.now_ms()).shuffle(&mut ready);
         let target = match ready.first() {
             Some(node) => self.world.address(*node).ip(),

@@ -6,6 +6,7 @@ use sisyphus::lifecycle::{PlannedRollout, PrepareError};
 use tokio::time::sleep;
 
 use super::{
+    Kubernetes,
     api_server::ApiConnection,
     controller::ROUND,
     objects::{KubernetesObjects, SET},
@@ -13,7 +14,6 @@ use super::{
 use crate::{
     oracle::{OracleResult, Violation},
     plan::{GENERATED_SECRET, PodTemplate},
-    world::World,
 };
 
 /// The time between two attempts of the Job.
@@ -22,13 +22,11 @@ const BACKOFF: Duration = Duration::from_secs(1);
 /// The most attempts. They outlast every outage.
 const ATTEMPTS_MAX: u32 = 60;
 
-impl World {
+impl Kubernetes {
     /// Runs the Job for a template, with the arguments that the chart gives it. Returns true if it permits the rollout.
-    pub(super) async fn prepare_rollout(
-        self: &Arc<Self>,
-        new: &PodTemplate,
-    ) -> Result<bool, Violation> {
-        let objects = &self.kubernetes.objects;
+    pub(super) async fn prepare_rollout(&self, new: &PodTemplate) -> Result<bool, Violation> {
+        let world = self.world.get();
+        let objects = &self.objects;
         let is_uncounted = || {
             let objects = objects.lock();
             objects.status.pods == 0 && objects.wanted() > 0
@@ -46,7 +44,7 @@ impl World {
                 secrets: Some(new.secrets.as_str().into()),
                 releases_replicas: true,
             };
-            let api = Arc::new(ApiConnection::new(self, None));
+            let api = Arc::new(ApiConnection::new(&world, None));
             let refusal = match Box::pin(rollout.prepare_on(api, [7; 32])).await {
                 Ok(_) => None,
                 Err(PrepareError::Refused(reason)) => Some(reason),
@@ -56,7 +54,7 @@ impl World {
                     continue;
                 }
             };
-            self.tell("kubernetes", || match &refusal {
+            world.tell("kubernetes", || match &refusal {
                 Some(reason) => format!("the Job refuses the rollout: {reason}"),
                 None => "the Job permits the rollout".to_owned(),
             });

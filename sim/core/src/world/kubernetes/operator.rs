@@ -2,7 +2,7 @@
 //!
 //! The operator keeps the rules of docs/kubernetes.md that protect the majority, and no others. A volume is lost, and the secret
 //! changes, only in a settled cluster. A scale-down after which the remaining pods may be no majority of a group begins in a
-//! settled cluster, and only the API fails until it is complete. While the data of a pod is damaged, no other one
+//! settled cluster. While the data of a pod is damaged, no other one
 //! loses its volume, and the set does not shrink.
 
 use std::{sync::Arc, time::Duration};
@@ -10,11 +10,11 @@ use std::{sync::Arc, time::Duration};
 use parking_lot::MutexGuard;
 use tokio::time::sleep;
 
-use super::{controller::ROUND, objects::KubernetesObjects};
+use super::{Kubernetes, controller::ROUND, objects::KubernetesObjects};
 use crate::{
     oracle::OracleResult,
     plan::{ApiOutage, FaultKind, GENERATED_SECRET, NO_SECRET, PauseKind, PodTemplate, SetStep},
-    world::World,
+    world::{POLL, World, failure_policy::Copies},
 };
 
 /// The operator of a release.
@@ -24,30 +24,31 @@ struct ReleaseOperator {
     previous: Option<usize>,
 }
 
-impl World {
+impl Kubernetes {
     /// Gives the step of the fault with this index to the operator.
     pub(in crate::world) fn request_step(&self, index: usize) {
-        self.kubernetes.steps.lock().push_back(index);
+        self.steps.lock().push_back(index);
     }
 
     /// Installs the set, and takes the requested steps until the run ends.
     pub(super) async fn operate_set(self: Arc<Self>) {
+        let world = self.world.get();
         let mut operator = ReleaseOperator {
-            world: self.clone(),
+            world: world.clone(),
             previous: None,
         };
         let mut verdict = operator.install().await;
         while verdict.is_ok() {
-            let next = self.kubernetes.steps.lock().front().copied();
-            match next.map(|index| &self.plan.faults[index].what) {
+            let next = self.steps.lock().front().copied();
+            match next.map(|index| &world.plan.faults[index].what) {
                 Some(FaultKind::Kubectl { step }) => {
                     verdict = operator.take(step).await;
-                    self.kubernetes.steps.lock().pop_front();
+                    self.steps.lock().pop_front();
                 }
                 _ => sleep(ROUND / 4).await,
             }
         }
-        self.check(|_| verdict);
+        world.check(|_| verdict);
     }
 }
 
@@ -61,7 +62,10 @@ impl ReleaseOperator {
         let values = plan.deployment.chart().expect("the servers are pods");
         // Release 0.2 has no Job.
         if !values.template.is_legacy {
-            self.world.prepare_rollout(&values.template).await?;
+            self.world
+                .kubernetes
+                .prepare_rollout(&values.template)
+                .await?;
         }
         let mut objects = self.objects();
         objects.templates.push(values.template.clone());
@@ -86,16 +90,18 @@ impl ReleaseOperator {
             SetStep::Rollback => self.roll_back().await?,
             SetStep::Pause { how, length_ms } => self.pause(how, length_ms).await,
             SetStep::DeletePod { ordinal, at_once } => {
-                self.world.delete_pod(&mut self.objects(), ordinal);
+                self.world
+                    .kubernetes
+                    .delete_pod(&mut self.objects(), ordinal);
                 if at_once {
                     self.world
-                        .restart_after(self.world.pod_node(ordinal), || {});
+                        .restart_after(self.world.kubernetes.pod_node(ordinal), || {});
                 }
             }
             SetStep::LoseVolume { ordinal } if self.replicas() >= 3 => {
                 self.settle().await;
                 if self.world.impaired().is_empty() {
-                    self.world.lose_volume(ordinal % self.replicas());
+                    self.world.kubernetes.lose_volume(ordinal % self.replicas());
                 }
             }
             SetStep::LoseVolume { .. } => {}
@@ -106,7 +112,6 @@ impl ReleaseOperator {
 
     /// Changes the number of pods.
     async fn scale(&self, replicas: usize, outage: Option<ApiOutage>) {
-        // No damage strikes while a step is pending.
         if replicas < self.replicas() && !self.world.impaired().is_empty() {
             return;
         }
@@ -120,13 +125,21 @@ impl ReleaseOperator {
         if self.template().is_legacy {
             return;
         }
-        self.world.set_calm(true);
         self.settle().await;
         self.until(|objects| objects.pods.keys().all(|it| objects.answered.contains(it)))
             .await;
         self.set_replicas(replicas, outage);
-        self.settle().await;
-        self.world.set_calm(false);
+        let mut is_disturbed = false;
+        while !self.is_settled() {
+            // A pod that does not serve ends at once, with its vote.
+            is_disturbed |= self
+                .world
+                .has_active_fault(|it| it.who().is_some() || it.cuts_links());
+            if is_disturbed {
+                self.world.weigh_loss(Copies::None);
+            }
+            sleep(POLL).await;
+        }
     }
 
     fn set_replicas(&self, replicas: usize, outage: Option<ApiOutage>) {
@@ -173,7 +186,7 @@ impl ReleaseOperator {
             secrets: secrets.to_owned(),
             is_legacy: false,
         };
-        if self.world.prepare_rollout(&template).await? {
+        if self.world.kubernetes.prepare_rollout(&template).await? {
             let revision = self.objects().templates.len();
             self.objects().templates.push(template);
             self.roll_out(revision);
@@ -187,7 +200,7 @@ impl ReleaseOperator {
             return Ok(());
         };
         let template = self.objects().templates[revision].clone();
-        if !template.is_legacy && self.world.prepare_rollout(&template).await? {
+        if !template.is_legacy && self.world.kubernetes.prepare_rollout(&template).await? {
             self.roll_out(revision);
         }
         Ok(())
@@ -209,15 +222,19 @@ impl ReleaseOperator {
 
     /// Waits until the members are the pods, and each of them is ready and knows that.
     async fn settle(&self) {
+        while !self.is_settled() {
+            sleep(ROUND).await;
+        }
+    }
+
+    fn is_settled(&self) -> bool {
         let world = &self.world;
         let is_informed = |node| {
             let own = world.roster_at(node);
             own.is_some_and(|own| own.members == world.agreed_roster().members)
         };
-        let is_settled = |node| world.is_ready(node) && is_informed(node);
-        while !world.is_rolled_out() || !world.node_ids().into_iter().all(is_settled) {
-            sleep(ROUND).await;
-        }
+        let is_settled = |node| world.kubernetes.is_ready(node) && is_informed(node);
+        world.kubernetes.is_rolled_out() && world.node_ids().into_iter().all(is_settled)
     }
 
     /// Waits for a state of the objects. The final checks bound every wait of the operator.

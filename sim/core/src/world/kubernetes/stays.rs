@@ -84,7 +84,7 @@ impl MemberTenures {
     /// Records the members that serve.
     pub fn record_serving(&mut self, world: &World) {
         for ordinal in 0..PODS_MAX {
-            if let Some(server) = world.server(world.pod_node(ordinal)) {
+            if let Some(server) = world.server(world.kubernetes.pod_node(ordinal)) {
                 let tenure = self.tenure(server.id(), ordinal, world.now_ms());
                 (tenure.has_served, tenure.has_returned) = (true, tenure.may_return);
             }

@@ -75,7 +75,9 @@ impl TurnOracle {
                 continue;
             };
             let mut pod = self.stopping.get(&ordinal).copied().unwrap_or(StoppingPod {
-                member: world.server(world.pod_node(ordinal)).map(|it| it.id()),
+                member: world
+                    .server(world.kubernetes.pod_node(ordinal))
+                    .map(|it| it.id()),
                 signal_ms: deletion.signal_ms,
                 // A node that has never reached the API cannot tell a rollout from a pause.
                 is_guarded: objects.answered.contains(&ordinal)
@@ -174,7 +176,7 @@ fn running_voters(world: &World, roster: &Roster, without: usize) -> usize {
     let pods = voters.filter_map(|member| ordinal_in(&member.name));
     let nodes = pods
         .filter(|pod| *pod != without)
-        .map(|pod| world.pod_node(pod));
+        .map(|pod| world.kubernetes.pod_node(pod));
     nodes.filter(|node| is_reachable(world, *node)).count()
 }
 
@@ -212,11 +214,11 @@ fn delays_answers(fault: &FaultKind) -> bool {
 /// Returns true if a pod is one of at least three voters, a majority is ready with it, and none can be without it.
 fn is_needed(world: &World, roster: &Roster, ordinal: usize) -> bool {
     let (membership, half) = (&roster.membership, roster.membership.voters.len() / 2);
-    let node = world.pod_node(ordinal);
-    let others = (0..PODS_MAX).map(|pod| world.pod_node(pod));
+    let node = world.kubernetes.pod_node(ordinal);
+    let others = (0..PODS_MAX).map(|pod| world.kubernetes.pod_node(pod));
     let voters = others.filter(|other| *other != node && membership.is_voter(*other));
     // A leader that was cut off answers the pod's questions until its lease ends.
-    let leads_alone = |other| world.is_ready(other) && !is_reachable(world, other);
+    let leads_alone = |other| world.kubernetes.is_ready(other) && !is_reachable(world, other);
     membership.voters.len() >= 3
         && !membership.is_joint()
         && membership.is_voter(node)
@@ -224,6 +226,9 @@ fn is_needed(world: &World, roster: &Roster, ordinal: usize) -> bool {
         && is_reachable(world, node)
         && (world.roster_at(node)).is_some_and(|own| own.membership == *membership)
         && !voters.clone().any(leads_alone)
-        && voters.filter(|other| world.is_ready(*other)).count() == half
+        && voters
+            .filter(|other| world.kubernetes.is_ready(*other))
+            .count()
+            == half
         && !world.has_active_fault(delays_answers)
 }

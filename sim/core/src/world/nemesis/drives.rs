@@ -7,7 +7,7 @@ use crate::{
     disk::DiskFaults,
     plan::{Corruption, FaultKind},
     trace::EventSource,
-    world::World,
+    world::{World, failure_policy::Copies},
 };
 
 impl World {
@@ -46,15 +46,15 @@ impl World {
         }
     }
 
-    /// Damages synced data of `node` on behalf of the fault `index`, if the fault budget allows it.
-    pub(super) fn damage(&self, index: usize, node: NodeId, how: Corruption, prefix: &str) {
-        if self.may_damage(node) {
-            self.corrupt(index, node, how, prefix);
-        }
-    }
-
-    /// Does so in any case.
-    pub(super) fn corrupt(&self, index: usize, node: NodeId, how: Corruption, prefix: &str) {
+    /// Damages synced data of `node` on behalf of the fault `index`.
+    pub(super) fn damage(
+        &self,
+        index: usize,
+        node: NodeId,
+        how: Corruption,
+        prefix: &str,
+        copies: Copies,
+    ) {
         let files = self.drive(node).damage(how, prefix, self.plan.salt(index));
         if files.is_empty() {
             return;
@@ -62,5 +62,6 @@ impl World {
         let detail = || json!({ "node": node, "how": how, "files": files });
         self.note(EventSource::World, "disk-corrupted", &[node.0], detail);
         self.monitor.lock().oracles.drive_damaged(node);
+        self.weigh_loss(copies);
     }
 }

@@ -15,7 +15,7 @@ use crate::{
     plan::{Corruption, FaultKind},
     stored_state::LOG_DIR,
     trace::EventSource,
-    world::{World, processes::Falsification},
+    world::{World, failure_policy::Copies, processes::Falsification},
 };
 
 /// The time for which a node needs the copy of another one: a start, the wait for all voters, and an election. In microseconds.
@@ -58,14 +58,16 @@ impl World {
         self.group(SHARD, |group| group.holders.contains_key(&node)) && self.is_sound(node)
     }
 
-    /// Lets the fault with this index take effect, if the fault budget allows it.
+    /// Lets the fault with this index take effect.
     pub(super) fn strike(self: &Arc<Self>, index: usize, node: NodeId) {
         let copy = self.nemesis.state.lock().copies.remove(&index);
         // The only voter has the only copy of all writes.
         let is_alone = copy.is_some() && self.settled_voters() == Some([node].into());
-        if self.is_healed() || !self.is_present(node) || !is_alone && !self.may_lose_needed(node) {
+        if self.is_healed() || !self.is_present(node) {
             return;
         }
+        // The others may be unable to tell the victim what it has lost.
+        let is_unsettled = self.is_changing_members() || !self.impaired().is_empty();
         match (&self.plan.faults[index].what, copy) {
             (FaultKind::Clone { .. }, Some(copy)) => return self.start_clone(index, node, copy),
             (FaultKind::Rollback { .. }, Some(copy)) => {
@@ -76,12 +78,13 @@ impl World {
             }
             (FaultKind::NeededDamage { how, prefix, .. }, _) => {
                 self.restart_after(node, || {
-                    self.corrupt(index, node, *how, prefix);
+                    self.damage(index, node, *how, prefix, Copies::One);
                     self.allow_for_lost_end(node, *how);
                 });
             }
             _ => return,
         }
+        self.monitor.lock().may_lose_writes |= is_unsettled;
         self.need_copy();
     }
 
@@ -99,9 +102,7 @@ impl World {
 
     /// Permits the loss of writes if a fault of any node or link is in force during that time.
     pub(super) fn watch_holders(&self) {
-        if self
-            .has_active_fault(|it| it.who().is_some() || matches!(it, FaultKind::Partition { .. }))
-        {
+        if self.has_active_fault(|it| it.who().is_some() || it.cuts_links()) {
             self.monitor.lock().may_lose_writes = true;
         } else if self.is_copy_needed() {
             self.nemesis
@@ -126,6 +127,7 @@ impl World {
             state.falsified = Some(Falsification::Rollback)
         });
         self.forget_promises(node);
+        self.weigh_loss(Copies::One);
         let detail = || json!({ "text": format!("the directory of {node} is rolled back") });
         self.note(EventSource::World, "disk-rolled-back", &[node.0], detail);
     }

@@ -9,7 +9,7 @@ use super::{ActiveFault, Task};
 use crate::{
     plan::{Corruption, FaultKind},
     workbench::as_process,
-    world::World,
+    world::{World, failure_policy::Copies},
 };
 
 impl World {
@@ -50,30 +50,35 @@ impl World {
                 self.hold_down(nodes[0]);
                 match directory.as_str() {
                     "" => self.empty(nodes[0]),
-                    directory => self.damage(index, nodes[0], Corruption::Gone, directory),
+                    directory => self.damage(
+                        index,
+                        nodes[0],
+                        Corruption::Gone,
+                        directory,
+                        Copies::Majority,
+                    ),
                 }
             }
-            FaultKind::Damage { how, prefix, .. } => self.damage(index, nodes[0], *how, prefix),
+            FaultKind::Damage { how, prefix, .. } => {
+                self.damage(index, nodes[0], *how, prefix, Copies::Majority)
+            }
             FaultKind::Rollback { file_ms: None, .. } | FaultKind::Clone { .. } => {
                 self.copy_directory(index, nodes[0]);
             }
             // It strikes at its end.
             FaultKind::NeededDamage { .. } => {}
             FaultKind::Resign { .. } => each(&|node| self.resign(node)),
-            FaultKind::Replace { .. } => {
-                if self.try_lose(nodes[0]) {
-                    self.hold_down(nodes[0]);
-                    self.nemesis.replace(nodes[0], self.now_us());
-                }
-            }
+            FaultKind::Replace { .. } => self.retire(nodes[0]),
+            FaultKind::Crowd { .. } => each(&|node| {
+                self.drive(node)
+                    .crowd(Some(self.plan.limits.disk_reserve_bytes / 2))
+            }),
             FaultKind::Stop { .. } => each(&|node| {
                 self.hold(node);
                 self.signal_stop(node);
             }),
-            FaultKind::Kubectl { .. } => self.request_step(index),
-            FaultKind::ObjectStore { faults } => {
-                self.backups.lock().faults.insert(index, *faults);
-            }
+            FaultKind::Kubectl { .. } => self.kubernetes.request_step(index),
+            FaultKind::ObjectStore { faults } => self.backups.begin_fault(index, *faults),
             FaultKind::ShardCut { .. } => self.cut_shard(index, self.shard_of(index), nodes),
             // These need a task, which the agenda starts.
             FaultKind::Grow
@@ -98,6 +103,7 @@ impl World {
             | FaultKind::WrongValue { .. }
             | FaultKind::ForeignCluster { .. }
             | FaultKind::RivalCluster
+            | FaultKind::DividedFounders
             | FaultKind::UpdateMember { .. }
             | FaultKind::Pause { .. }
             | FaultKind::Burst { .. } => self.nemesis.schedule(Task::Begin(index), self.now_us()),
@@ -144,7 +150,9 @@ impl World {
                 drop(madsim::task::spawn(world.reconfigure(nodes, limits)));
             }
             FaultKind::Forgery { .. } => drop(madsim::task::spawn(world.forge(index, nodes))),
-            FaultKind::Drill { .. } => drop(madsim::task::spawn(Box::pin(world.drill(index)))),
+            FaultKind::Drill { .. } => drop(madsim::task::spawn(Box::pin(
+                world.backups.clone().drill(index),
+            ))),
             FaultKind::Disaster { .. } => {
                 drop(madsim::task::spawn(Box::pin(world.prepare_disaster(index))));
             }
@@ -165,6 +173,9 @@ impl World {
                     world.run_rival_cluster(index),
                 )));
             }
+            FaultKind::DividedFounders => drop(madsim::task::spawn(as_process(
+                world.divide_founders(index),
+            ))),
             FaultKind::UpdateMember { .. } => {
                 drop(madsim::task::spawn(world.update_member(nodes[0])));
             }
@@ -175,7 +186,7 @@ impl World {
             | FaultKind::Move { .. }
             | FaultKind::Drain { .. }
             | FaultKind::SystemVoters { .. }
-            | FaultKind::Replicas { .. } => world.operate(index, nodes),
+            | FaultKind::Replicas { .. } => world.shards.clone().operate(index, nodes),
             FaultKind::Burst {
                 clients,
                 operations,
@@ -224,11 +235,12 @@ impl World {
                 each(&|node| self.drive(node).unstick(*syncs_only));
             }
             FaultKind::Clock { .. } => each(&|node| self.bend_clock(node, 0, 0)),
+            FaultKind::Crowd { .. } => each(&|node| self.drive(node).crowd(None)),
             FaultKind::Stop { .. } => each(&|node| {
                 self.stop(node);
                 self.release(node);
             }),
-            FaultKind::ObjectStore { .. } => drop(self.backups.lock().faults.remove(&index)),
+            FaultKind::ObjectStore { .. } => self.backups.end_fault(index),
             FaultKind::ShardCut { .. } => self.mend_shard(index),
             FaultKind::Rollback { .. }
             | FaultKind::NeededDamage { .. }
@@ -250,6 +262,7 @@ impl World {
             | FaultKind::WrongValue { .. }
             | FaultKind::ForeignCluster { .. }
             | FaultKind::RivalCluster
+            | FaultKind::DividedFounders
             | FaultKind::UpdateMember { .. }
             | FaultKind::Kubectl { .. }
             | FaultKind::Resign { .. }

@@ -40,6 +40,9 @@ use crate::{
 /// The most draws by which madsim's generator is advanced when a run is reseeded.
 const RESEED_DRAWS_MAX: u64 = 64;
 
+/// Stands for the index of a fault, in what a check does.
+pub(crate) const NO_FAULT: usize = usize::MAX;
+
 /// The agenda, and the faults in force.
 pub(super) struct Nemesis {
     state: Mutex<Agenda>,
@@ -53,9 +56,10 @@ struct Agenda {
     agenda: BTreeSet<(u64, Task)>,
     /// Faults in force, by their indices in the plan.
     active: BTreeMap<usize, ActiveFault>,
+    /// The cuts of groups by the indices of their faults: the group, and the nodes.
+    shard_cuts: BTreeMap<usize, (ShardId, BTreeSet<NodeId>)>,
     is_healed: bool,
-    /// True while no fault begins.
-    is_calm: bool,
+
     /// The time until which a node may need the only copy of some writes, in microseconds.
     needed_until_us: u64,
     /// The copies of directories, by the indices of their faults.
@@ -95,10 +99,8 @@ enum Task {
     WatchHolders,
     /// A process ended because of a drive that is repaired already.
     RepairDrive(NodeId),
-    /// A machine was lost.
+    /// The data of a node is unusable or lost.
     Replace(NodeId),
-    /// The data of a node is unusable.
-    ReplaceInTurn(NodeId),
     /// A disk was emptied, and its node is to return.
     AwaitReturn(NodeId),
     /// A disk is emptied once more.
@@ -139,14 +141,9 @@ impl Nemesis {
         self.schedule(Task::RepairDrive(node), now_us);
     }
 
-    /// Schedules the replacement of a machine that was [lost](World::try_lose).
+    /// Schedules the replacement of a node whose data is unusable or lost.
     pub fn replace(&self, node: NodeId, now_us: u64) {
         self.schedule(Task::Replace(node), now_us);
-    }
-
-    /// Schedules the replacement of a node whose data is unusable.
-    pub fn replace_in_turn(&self, node: NodeId, now_us: u64) {
-        self.schedule(Task::ReplaceInTurn(node), now_us);
     }
 
     /// Schedules the wait for a node that returns on an emptied disk.
@@ -234,9 +231,7 @@ impl World {
                 }
             }
             Task::Replace(node) => drop(madsim::task::spawn(self.clone().replace(node))),
-            Task::ReplaceInTurn(node) => {
-                drop(madsim::task::spawn(self.clone().replace_in_turn(node)));
-            }
+
             Task::AwaitReturn(node) => {
                 drop(madsim::task::spawn(self.clone().await_return(node)));
             }
@@ -255,8 +250,8 @@ impl World {
         });
         {
             let mut state = self.nemesis.state.lock();
-            let is_withheld = state.is_calm && !matches!(fault.what, FaultKind::Kubectl { .. });
-            if state.is_healed || is_withheld || (target.is_some() && nodes.is_empty()) {
+            if (state.is_healed && !fault.when.is_late()) || (target.is_some() && nodes.is_empty())
+            {
                 return;
             }
             let active = ActiveFault {
@@ -273,6 +268,13 @@ impl World {
         self.note_fault("fault", index, fault, &nodes);
         self.apply(index, &fault.what, &nodes);
         self.nemesis.changed.notify_one();
+    }
+
+    /// Injects the fault with this index, whose trigger is a phase of the run. Returns its nodes.
+    pub(crate) fn inject_late(&self, index: usize) -> Vec<NodeId> {
+        self.inject(index, None);
+        let state = self.nemesis.state.lock();
+        (state.active.get(&index)).map_or(Vec::new(), |it| it.nodes.clone())
     }
 
     /// Ends a fault, if it is in force.
@@ -327,19 +329,6 @@ impl World {
         };
         state.agenda.retain(|(_, task)| is_kept(task));
         drop(state);
-        self.end_faults(lasting);
-    }
-
-    /// Ends all faults and lets none begin, or ends such a calm.
-    pub(super) fn set_calm(&self, is_calm: bool) {
-        self.nemesis.state.lock().is_calm = is_calm;
-        if is_calm {
-            self.end_faults(&[]);
-        }
-    }
-
-    /// Ends the faults that are in force, except for the `lasting` ones.
-    fn end_faults(&self, lasting: &[usize]) {
         let active = Vec::from_iter(self.nemesis.state.lock().active.keys().copied());
         for fault in active.into_iter().filter(|it| !lasting.contains(it)) {
             self.end_fault(fault);
@@ -387,7 +376,7 @@ impl World {
     }
 
     /// Returns the group that the fault with this index refers to. The system group stands for a shard that does not exist yet.
-    pub(super) fn shard_of(&self, index: usize) -> ShardId {
+    pub(crate) fn shard_of(&self, index: usize) -> ShardId {
         let shard = self.plan.group(self.plan.faults[index].shard);
         let exists = self.monitor.lock().groups.contains_key(&shard);
         if exists { shard } else { SHARD }
@@ -421,6 +410,10 @@ impl World {
                     .filter(|node| zone.is_some() && self.zone_number(*node) == zone)
                     .collect()
             }
+            FaultTarget::Majority => self.group(shard, |group| {
+                let voters = &group.membership.voters;
+                voters.iter().copied().take(voters.len() / 2 + 1).collect()
+            }),
             FaultTarget::All => self.node_ids().into_iter().collect(),
         };
         nodes.retain(|node| self.is_present(*node));

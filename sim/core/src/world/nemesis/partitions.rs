@@ -1,8 +1,12 @@
-//! The links that a partition cuts.
+//! The links that a partition cuts, and the loss of the frames of one group.
 
+use bytes::Bytes;
 use std::collections::BTreeSet;
 
-use sisyphus::types::NodeId;
+use sisyphus::{
+    rpc::{self, RelayedFrame},
+    types::{NodeId, ShardId},
+};
 
 use super::{ActiveFault, Task};
 use crate::{
@@ -52,6 +56,12 @@ impl World {
         self.nemesis.schedule(Task::Flap(index), due);
     }
 
+    /// Returns the links that the fault with this index cuts.
+    pub(crate) fn links_cut_by(&self, index: usize) -> Vec<DirectedLink> {
+        let state = self.nemesis.state.lock();
+        (state.active.get(&index)).map_or(Vec::new(), |it| it.links.clone())
+    }
+
     /// Restores the links of a partition that ends.
     pub(super) fn mend_cut(&self, active: &ActiveFault) {
         if active.is_cut {
@@ -71,6 +81,7 @@ impl World {
                 Cut::Mute { .. } => from_inside && !to_inside,
                 Cut::Deaf { .. } => !from_inside && to_inside,
                 Cut::Single { .. } => are_next(&nodes, side[0], *from, *to),
+                Cut::OneWay { .. } => from_inside && are_next(&nodes, side[0], *from, *to),
                 Cut::Bridge { .. } => {
                     !from_inside && !to_inside && are_in_two_halves(&nodes, &inside, *from, *to)
                 }
@@ -94,6 +105,35 @@ impl World {
         nodes()
             .flat_map(move |from| nodes().map(move |to| (from, to)))
             .filter(|(from, to)| from != to)
+    }
+
+    /// Drops the frames of a group to and from `nodes`, on behalf of the fault with this index.
+    pub(crate) fn cut_shard(&self, index: usize, shard: ShardId, nodes: &[NodeId]) {
+        let cut = (shard, nodes.iter().copied().collect());
+        self.nemesis.state.lock().shard_cuts.insert(index, cut);
+    }
+
+    /// Lets them pass again.
+    pub(crate) fn mend_shard(&self, index: usize) {
+        self.nemesis.state.lock().shard_cuts.remove(&index);
+    }
+
+    /// Returns true if a frame between two nodes is dropped because of its group.
+    pub(in crate::world) fn is_shard_cut(&self, ends: [NodeId; 2], frame: &Bytes) -> bool {
+        let relayed = RelayedFrame::is_one(frame).then(|| RelayedFrame::decode(frame.clone()));
+        let (ends, frame) = match &relayed {
+            Some(Ok(it)) => ([it.origin, it.destination], &it.frame),
+            _ => (ends, frame),
+        };
+        self.nemesis
+            .state
+            .lock()
+            .shard_cuts
+            .values()
+            .any(|(shard, nodes)| {
+                ends.iter().any(|end| nodes.contains(end))
+                    && rpc::decode(frame.clone()).is_ok_and(|it| it.shard == *shard)
+            })
     }
 }
 

@@ -63,7 +63,7 @@ impl StringClient {
     /// Announces increments of a counter.
     fn begin(&self, key: &str, increments: usize) -> CounterUse {
         let fresh = self.world.executed();
-        let mut ledger = self.world.redis.lock();
+        let mut ledger = self.world.redis.ledger.lock();
         let counter = ledger.counter(key);
         counter.possible += increments as i64;
         CounterUse {
@@ -78,13 +78,13 @@ impl StringClient {
         let raises = is_write(command);
         let Some(value) = reply.number() else {
             let has_no_effect = raises && is_refusal(reply);
-            self.world.redis.lock().counter(&used.key).possible -= i64::from(has_no_effect);
+            self.world.redis.ledger.lock().counter(&used.key).possible -= i64::from(has_no_effect);
             return check_excused(reply);
         };
         let text = Some(value.to_string()).filter(|_| *reply != RedisReply::Null);
         self.show(command, &used.key, text.as_deref(), used.fresh);
         let floor = std::mem::replace(&mut used.floor, value);
-        let mut ledger = self.world.redis.lock();
+        let mut ledger = self.world.redis.ledger.lock();
         match raises {
             true => ledger.counter(&used.key).raise(value, floor),
             false => ledger.counter(&used.key).show(value, floor),
@@ -149,7 +149,12 @@ impl StringClient {
                 describe_value(&kv)
             )));
         }
-        self.world.redis.lock().counter(key).show(value, floor)?;
+        self.world
+            .redis
+            .ledger
+            .lock()
+            .counter(key)
+            .show(value, floor)?;
         Ok(Some(kv))
     }
 

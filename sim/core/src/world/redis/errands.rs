@@ -50,6 +50,7 @@ const ERRANDS: &[RedisErrand] = &[
         ("SET|@a|1;MULTI;INCR|@a;INCR|@a;EXEC", "[2 3]"),
         ("WATCH|@a;WATCH|@b;SET|@a|0;MULTI;SET|@b|1;EXEC", "nil"),
         ("MGET|@a|@b", "[0 nil]"),
+        ("WATCH|@c;SET|@c|1;DEL|@c;MULTI;SET|@b|1;EXEC", "nil"),
     ],
     &[(
         "SCRIPT|LOAD|return 1;EVALSHA|e0e1f9fabfc9d4800c877a703b823ac0578ff8db|0",

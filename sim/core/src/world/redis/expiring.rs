@@ -37,14 +37,14 @@ impl StringClient {
                 may_last: false,
                 is_gone: false,
             };
-            self.world.redis.lock().expiring.insert(key, state);
+            self.world.redis.ledger.lock().expiring.insert(key, state);
         }
         Ok(())
     }
 
     /// Reads a key that was to expire, overwrites it, or takes its deadline away.
     pub(super) async fn look_at_expiring(&mut self) -> OracleResult {
-        let known = Vec::from_iter(self.world.redis.lock().expiring.clone());
+        let known = Vec::from_iter(self.world.redis.ledger.lock().expiring.clone());
         let live = Vec::from_iter(
             known
                 .iter()
@@ -70,13 +70,14 @@ impl StringClient {
         if persists {
             self.change_expiring(key, |state| state.until_ms = u64::MAX);
         }
-        (self.world.redis.lock()).observe(key, *before, exists, self.now_ms())
+        (self.world.redis.ledger.lock()).observe(key, *before, exists, self.now_ms())
     }
 
     fn change_expiring(&self, key: &str, change: impl FnOnce(&mut ExpiringKey)) {
         change(
             self.world
                 .redis
+                .ledger
                 .lock()
                 .expiring
                 .get_mut(key)
@@ -92,14 +93,14 @@ impl StringClient {
     ) -> Result<Option<bool>, Violation> {
         let exists = self.read(key).await.map(|kv| kv.is_some());
         if let Some(exists) = exists {
-            (self.world.redis.lock()).observe(key, before, exists, self.now_ms())?;
+            (self.world.redis.ledger.lock()).observe(key, before, exists, self.now_ms())?;
         }
         Ok(exists)
     }
 
     /// Waits until the keys with deadlines are gone, and checks the others.
     pub(super) async fn await_expiries(&mut self) -> OracleResult {
-        let mut keys = Vec::from_iter(self.world.redis.lock().expiring.clone());
+        let mut keys = Vec::from_iter(self.world.redis.ledger.lock().expiring.clone());
         keys.sort_by_key(|(_, state)| state.may_last);
         let deadline = self.world.deadline() + LIFETIME_MS_MAX * 1_000;
         for (key, state) in keys {

@@ -30,45 +30,63 @@ mod model;
 mod overdue;
 mod session;
 
-use std::sync::Arc;
+use parking_lot::Mutex;
 
 pub(crate) use self::client::StringClient;
-pub(super) use self::ledger::StringLedger;
-use super::World;
-use crate::oracle::{OracleResult, Violation};
+use self::ledger::StringLedger;
+use super::WorldLink;
+use crate::{
+    oracle::{OracleResult, Violation},
+    plan::Plan,
+};
 
 /// The client of the checks after the faults.
 const LAST_CLIENT: u64 = 0;
 
-impl World {
+/// The clients of a run.
+pub(crate) struct RedisClients {
+    world: WorldLink,
+    ledger: Mutex<StringLedger>,
+}
+
+impl RedisClients {
+    pub(super) fn new(world: WorldLink, plan: &Plan) -> Self {
+        RedisClients {
+            world,
+            ledger: Mutex::new(StringLedger::new(plan)),
+        }
+    }
     /// Checks that the keys with deadlines go and the counters stay, that databases are apart, and that all memory returns.
-    pub(crate) async fn check_redis(self: &Arc<Self>) -> OracleResult {
-        if !self.plan.has_redis() {
+    pub(crate) async fn check(&self) -> OracleResult {
+        let world = self.world.get();
+        if !world.plan.has_redis() {
             return Ok(());
         }
-        let mut client = StringClient::new(self.clone(), LAST_CLIENT);
+        let mut client = StringClient::new(world.clone(), LAST_CLIENT);
         client.await_expiries().await?;
         client.check_counters().await?;
         client.check_databases().await?;
         Box::pin(client.check_deadlines()).await?;
         let is_unused = |node: &_| {
-            let services = self.with_node(*node, |state| state.service.clone());
+            let services = world.with_node(*node, |state| state.service.clone());
             services.is_none_or(|it| it.redis.as_ref().is_none_or(|it| it.pool.is_unused()))
         };
-        let deadline = self.deadline();
-        while !self.node_ids().iter().all(is_unused) {
+        let deadline = world.deadline();
+        while !world.node_ids().iter().all(is_unused) {
             let what = "after all faults ended, the memory of Redis commands does not return";
-            self.pause_until(deadline, || Violation::new("MEM", what))
+            world
+                .pause_until(deadline, || Violation::new("MEM", what))
                 .await?;
         }
         Ok(())
     }
 
     /// Requires logins, in a run with Redis clients and without an administrator, and checks the replies with and without one.
-    pub(crate) async fn check_redis_logins(self: &Arc<Self>) -> OracleResult {
-        match self.plan.has_redis() && !self.plan.users {
+    pub(crate) async fn check_logins(&self) -> OracleResult {
+        let world = self.world.get();
+        match world.plan.has_redis() && !world.plan.users {
             true => {
-                StringClient::new(self.clone(), LAST_CLIENT)
+                StringClient::new(world.clone(), LAST_CLIENT)
                     .check_logins()
                     .await
             }

@@ -1,0 +1,145 @@
+//! The checks of a cluster that has lost acknowledged writes, or the majority of a group.
+//!
+//! It invents no value. It serves again by itself, or after the command that its health report names. If only a restore or a forced
+//! cluster can help, each node that takes no write reports that as critical.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use sisyphus::{
+    gateway::{
+        Gateway, SHARD,
+        health::{FindingKind, HealthReport, Severity},
+    },
+    machine::{Op, Txn},
+    types::{NodeId, ShardId},
+};
+use sisyphus_checker::history::Call;
+
+use super::health::LAG_PATIENCE_US;
+use crate::{client::key, oracle::OracleResult, world::World};
+
+impl World {
+    /// Runs these checks.
+    pub(super) async fn check_beyond(self: &Arc<Self>) -> OracleResult {
+        self.violation().map_or(Ok(()), Err)?;
+        let is_whole = !self.is_beyond();
+        if is_whole {
+            self.check(|oracles| oracles.abandon_revisions());
+            self.check_history(&BTreeMap::new())?;
+            self.saw("a majority was lost for good");
+            self.exceed_budget();
+        }
+        for slot in self.slots() {
+            let attempt = || self.write_or_explain(self.node_in_slot(slot), is_whole);
+            self.retry(self.deadline() + LAG_PATIENCE_US, attempt)
+                .await?;
+        }
+        for number in 0..self.plan.workload.keys {
+            for slot in self.slots() {
+                let call = Call::Get { key: key(number) };
+                // A missing reply is not a wrong one.
+                let _ = self.send_last(self.node_in_slot(slot), &call).await;
+            }
+        }
+        let events = self.recorder.events();
+        self.ask_oracles(|oracles| oracles.check_values(&events))
+    }
+
+    /// Writes to all shards through `node`. If that fails, an operator follows its health report. Errors: it owes the write, or a
+    /// critical report.
+    async fn write_or_explain(
+        self: &Arc<Self>,
+        node: NodeId,
+        is_whole: bool,
+    ) -> Result<(), String> {
+        let mut error = None;
+        for shard in self.final_map().all().iter() {
+            let put = Txn::of(Op::put(self.key_in(shard), "beyond".into()));
+            let write =
+                |gateway: Gateway, context| async move { gateway.transact(put, &context).await };
+            error = match self.ask(node, write).await {
+                Some(Ok(_)) => continue,
+                Some(Err(error)) => Some(error.to_string()),
+                None => Some("no response".to_owned()),
+            };
+            break;
+        }
+        let Some(error) = error else {
+            return Ok(());
+        };
+        self.end_alarm(node).await;
+        let report = self.health_of(node).await;
+        if let Some(report) = &report {
+            self.follow(node, report).await;
+        }
+        match report {
+            _ if self.owes_writes(node, is_whole) => Err(format!("{node} takes no write: {error}")),
+            Some(report) if report.severity < Severity::Critical => Err(format!(
+                "{node} takes no write, and its health is not critical: {error}"
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Runs the commands that the findings of `node` name.
+    async fn follow(&self, node: NodeId, report: &HealthReport) {
+        for finding in &report.findings {
+            let shard = finding.shard.map_or(SHARD, ShardId);
+            match finding.kind {
+                FindingKind::Disputed => drop(self.keep_replica(node, shard).await),
+                FindingKind::NoLeader if shard != SHARD && !self.keeps_majority(shard) => {
+                    let recover = move |gateway: Gateway, context| async move {
+                        gateway.recover_shard(shard, None, true, &context).await
+                    };
+                    if let Some(Ok(_)) = self.ask(node, recover).await {
+                        self.saw("an operator recovered a shard from a survivor");
+                    }
+                }
+                FindingKind::WritesFailing if self.has_corruption_alarm(node) => {
+                    let reconcile = |gateway: Gateway, context| async move {
+                        gateway.reconcile(&context).await
+                    };
+                    self.ask(node, reconcile).await;
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Returns the members whose disks have no damage.
+    fn whole_nodes(&self) -> BTreeSet<NodeId> {
+        let is_whole =
+            |node: &NodeId| self.drive(*node).damaged().is_empty() && !self.is_lost(*node);
+        self.node_ids().into_iter().filter(is_whole).collect()
+    }
+
+    /// Returns true if those are a majority of a group.
+    fn keeps_majority(&self, shard: ShardId) -> bool {
+        let (whole, sets) = (self.whole_nodes(), self.group(shard, |it| it.voter_sets()));
+        sets.iter()
+            .all(|voters| 2 * voters.intersection(&whole).count() > voters.len())
+    }
+
+    /// Returns true if a voter needs no restore for its writes. In a history that `is_whole`, the system group needs a majority for
+    /// that, and each data shard a survivor. Otherwise all disks must work.
+    fn owes_writes(&self, node: NodeId, is_whole: bool) -> bool {
+        let whole = self.whole_nodes();
+        let has_survivor =
+            |shard| self.group(shard, |it| !it.membership.voters.is_disjoint(&whole));
+        // A node whose first start the others have forgotten belongs to another cluster.
+        let is_forgotten = || self.knows_directory(node, node) && !self.is_known_everywhere(node);
+        let can_serve = match is_whole {
+            true => self.keeps_majority(SHARD) && self.data_shards().into_iter().all(has_survivor),
+            false => {
+                whole.len() == self.node_ids().len()
+                    && self.plan.backups.is_none()
+                    && !self.is_changing_members()
+                    && !is_forgotten()
+            }
+        };
+        can_serve && whole.contains(&node) && self.agreed_roster().membership.voters.contains(&node)
+    }
+}
