@@ -6,9 +6,11 @@ use super::shared::SharedState;
 use super::{Body, Entry, LogConflict, NotLeader, NoticeBody};
 use crate::types::{Index, LogPosition, NodeId};
 
-/// The largest number of unanswered read-index requests; beyond it, the reads of the oldest are reported as
-/// lost.
+/// The largest number of unanswered read-index requests.
 const READ_REQUESTS_MAX: usize = 4096;
+
+/// The age at which the oldest of so many counts as lost, in microseconds.
+const READ_PATIENCE_US: u64 = 200_000;
 
 /// A follower of its term's leader, or of none yet.
 #[derive(Debug)]
@@ -43,6 +45,7 @@ pub(super) struct Follower {
 struct ReadRequest {
     /// The number that matches the answer with the request.
     nonce: u64,
+    sent_us: u64,
     reads: Vec<u64>,
 }
 
@@ -123,16 +126,25 @@ impl Follower {
         let Some(leader) = self.leader.filter(|_| !self.reads.is_empty()) else {
             return;
         };
+        if self.read_requests.len() >= READ_REQUESTS_MAX.min(shared.reads_max) {
+            // A lost read is asked again at once. If it displaced a young request, each would go just before its answer.
+            if shared.now_us < self.read_requests[0].sent_us + READ_PATIENCE_US {
+                return;
+            }
+            let lost = self.read_requests.pop_front().map(|request| request.reads);
+            shared.out.reads_lost.extend(lost.unwrap_or_default());
+        }
         // Drawn instead of counted, so that the answer to a request from before a restart never matches a
         // later request.
         let nonce = shared.rng.next_u64();
         shared.send(leader, Body::ReadIndex { id: nonce });
         let reads = std::mem::take(&mut self.reads);
-        self.read_requests.push_back(ReadRequest { nonce, reads });
-        if self.read_requests.len() > READ_REQUESTS_MAX.min(shared.reads_max) {
-            let lost = self.read_requests.pop_front().map(|request| request.reads);
-            shared.out.reads_lost.extend(lost.unwrap_or_default());
-        }
+        let sent_us = shared.now_us;
+        self.read_requests.push_back(ReadRequest {
+            nonce,
+            sent_us,
+            reads,
+        });
     }
 
     /// Handles a message of the present term.

@@ -215,6 +215,13 @@ fn check(log: &DurableLog, message: &Message) -> Result<(), String> {
             "acknowledges entries up to {matched}, but only those up to {} are durable",
             log.last()
         )),
+        // A pre-vote in the term of its own last entry is the answer to a roll call. Entry 1 stands for no log.
+        Body::PreVote { last } if last.term == term && last.index > log.last().max(1) => {
+            Err(format!(
+                "reports {last} to a roll call, but only entries up to {} are durable",
+                log.last()
+            ))
+        }
         Body::HeartbeatReply { last, .. } if last > log.last() => Err(format!(
             "reports entries up to {last} as durable, but only those up to {} are",
             log.last()

@@ -364,7 +364,8 @@ impl Oracles for OracleSet {
         linearizability::check_history(history)
     }
 
-    fn check_values(&self, events: &[history::Event]) -> OracleResult {
-        value_integrity::check_values(events)
+    fn check_values(&self, events: &[history::Event], rolled_back_us: Option<u64>) -> OracleResult {
+        value_integrity::check_values(events)?;
+        rolled_back_us.map_or(Ok(()), |us| value_integrity::check_reads_since(events, us))
     }
 }

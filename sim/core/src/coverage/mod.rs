@@ -111,6 +111,7 @@ pub const PROBES: &[&str] = &[
     "a new cluster was forced",
     "a new cluster was forced again after a power loss",
     "a majority was lost for good",
+    "a cluster served again after damage to all its logs",
     "a node stopped gracefully",
     "a restore was refused",
     "a restore was repeated after a power loss",

@@ -188,9 +188,9 @@ pub trait Oracles: backups::DisasterOracles + Send {
         last: &BTreeMap<Bytes, Option<Revision>>,
     ) -> OracleResult;
 
-    /// Checks that every value that was read had been written: the only demand on a run whose faults exceed the
-    /// budget.
-    fn check_values(&self, events: &[history::Event]) -> OracleResult;
+    /// Checks the values that were read in a run beyond the budget. Each had been written. If a single rollback has taken the run
+    /// there, none had been replaced since its time, in microseconds.
+    fn check_values(&self, events: &[history::Event], rolled_back_us: Option<u64>) -> OracleResult;
 }
 
 /// The state that a disk must contain after a crash.

@@ -5,6 +5,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    iter::once,
     sync::Arc,
 };
 
@@ -18,7 +19,7 @@ use sisyphus::{
 };
 use sisyphus_checker::history::Call;
 
-use super::health::LAG_PATIENCE_US;
+use super::{health::LAG_PATIENCE_US, liveness::replicas};
 use crate::{client::key, oracle::OracleResult, world::World};
 
 impl World {
@@ -37,6 +38,16 @@ impl World {
             self.retry(self.deadline() + LAG_PATIENCE_US, attempt)
                 .await?;
         }
+        let leaders = || {
+            let servers = self
+                .servers()
+                .filter(|it| self.owes_writes(it.id(), is_whole));
+            servers
+                .filter(|it| it.leader(SHARD) == Some(it.id()))
+                .count()
+        };
+        self.await_owed(self.deadline(), "two nodes keep leading", || leaders() <= 1)
+            .await?;
         for number in 0..self.plan.workload.keys {
             for slot in self.slots() {
                 let call = Call::Get { key: key(number) };
@@ -45,7 +56,8 @@ impl World {
             }
         }
         let events = self.recorder.events();
-        self.ask_oracles(|oracles| oracles.check_values(&events))
+        let rolled_back_us = self.only_rollback_us();
+        self.ask_oracles(|oracles| oracles.check_values(&events, rolled_back_us))
     }
 
     /// Writes to all shards through `node`. If that fails, an operator follows its health report. Errors: it owes the write, or a
@@ -94,8 +106,12 @@ impl World {
                     let recover = move |gateway: Gateway, context| async move {
                         gateway.recover_shard(shard, None, true, &context).await
                     };
-                    if let Some(Ok(_)) = self.ask(node, recover).await {
-                        self.saw("an operator recovered a shard from a survivor");
+                    match self.ask(node, recover).await {
+                        Some(Ok(_)) => self.saw("an operator recovered a shard from a survivor"),
+                        Some(Err(error)) => self.tell("operator", || {
+                            format!("{shard} is not recovered at {node}: {error}")
+                        }),
+                        None => {}
                     }
                 }
                 FindingKind::WritesFailing if self.has_corruption_alarm(node) => {
@@ -123,23 +139,37 @@ impl World {
             .all(|voters| 2 * voters.intersection(&whole).count() > voters.len())
     }
 
-    /// Returns true if a voter needs no restore for its writes. In a history that `is_whole`, the system group needs a majority for
-    /// that, and each data shard a survivor. Otherwise all disks must work.
+    /// Returns true if all members run, and each group has a voter whose state is intact. Damaged logs are then no obstacle.
+    fn do_all_run(&self) -> bool {
+        let statuses = self.statuses();
+        let has_state = |shard| {
+            let voters = self.group(shard, |it| it.membership.voters.clone());
+            replicas(&statuses).any(|(node, it)| {
+                it.shard == shard && voters.contains(&node) && it.damage.is_none()
+            })
+        };
+        statuses.len() == self.node_ids().len()
+            && statuses.iter().all(|it| it.failure.is_none())
+            && once(SHARD).chain(self.data_shards()).all(has_state)
+    }
+
+    /// Returns true if a voter needs no restore for its writes. Either all members run; or the history `is_whole`, the system group has
+    /// a majority, and each data shard a survivor of a complete split.
     fn owes_writes(&self, node: NodeId, is_whole: bool) -> bool {
         let whole = self.whole_nodes();
         let has_survivor =
             |shard| self.group(shard, |it| !it.membership.voters.is_disjoint(&whole));
         // A node whose first start the others have forgotten belongs to another cluster.
         let is_forgotten = || self.knows_directory(node, node) && !self.is_known_everywhere(node);
-        let can_serve = match is_whole {
-            true => self.keeps_majority(SHARD) && self.data_shards().into_iter().all(has_survivor),
-            false => {
-                whole.len() == self.node_ids().len()
-                    && self.plan.backups.is_none()
-                    && !self.is_changing_members()
-                    && !is_forgotten()
-            }
-        };
-        can_serve && whole.contains(&node) && self.agreed_roster().membership.voters.contains(&node)
+        let needs_nothing = self.do_all_run()
+            && self.plan.backups.is_none()
+            && !self.is_changing_members()
+            && !is_forgotten();
+        let needs_recovery = is_whole
+            && !self.is_splitting()
+            && whole.contains(&node)
+            && self.keeps_majority(SHARD)
+            && self.data_shards().into_iter().all(has_survivor);
+        (needs_nothing || needs_recovery) && self.agreed_roster().membership.voters.contains(&node)
     }
 }

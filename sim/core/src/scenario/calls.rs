@@ -9,12 +9,12 @@ use sisyphus::{
         etcd::is_not_done,
         proto::etcdserverpb::{self as pb, watch_request::RequestUnion},
     },
-    types::NodeId,
+    types::{NodeId, Revision},
 };
 use tonic::{Code, Status};
 
 use crate::{
-    api::{ApiOperation, ApiRequest, ApiResponse, Credential, SHORT_LEASE_S},
+    api::{ApiOperation, ApiRequest, ApiResponse, Credential, SHORT_LEASE_S, small_memory_budget},
     draw::{Stream, draw},
     oracle::{OracleResult, ablation::counted},
     world::World,
@@ -98,18 +98,19 @@ impl World {
         }
     }
 
-    /// Watches all keys on each node that has compacted its history, from the first revision that it still has.
+    /// Watches all keys on each node that has compacted its history or lacks memory, from the first revision that it still has.
     async fn watch_histories(self: &Arc<Self>) {
+        let is_worth = |first: &Revision| *first > 1 || small_memory_budget().is_some();
         for node in self.node_ids() {
             let reader = self
                 .server(node)
                 .and_then(|server| server.stale(SHARD).ok());
-            let Some(first) = reader.map(|it| it.compacted()).filter(|first| *first > 1) else {
+            let Some(first) = reader.map(|it| it.compacted()).filter(is_worth) else {
                 continue;
             };
             let create = pb::WatchCreateRequest {
                 range_end: "\0".into(),
-                start_revision: first as i64,
+                start_revision: first.max(1) as i64,
                 ..Default::default()
             };
             let request = ApiRequest::Watch(pb::WatchRequest {

@@ -268,7 +268,7 @@ impl World {
             if is_carried_out() || matches!(order, AdminCommand::Promote(id) if self.is_lost(*id)) {
                 return Some(());
             }
-            let result = self.send_command(node, order).await;
+            let result = self.send_command(node, &self.as_listed(order)).await;
             // Only this attempt can have carried it out.
             if let (0, Some(Err(RequestError::Admin(error)))) = (number, result)
                 && is_carried_out()
@@ -280,6 +280,20 @@ impl World {
             None
         };
         self.at_each_node(attempt).await;
+    }
+
+    /// Returns a replacement with the id under which the lost machine is listed now. Its node may have joined once more, unanswered.
+    fn as_listed(&self, order: &AdminCommand) -> AdminCommand {
+        let mut order = order.clone();
+        let members = self.agreed_roster().members;
+        if let AdminCommand::Replace { old, .. } = &mut order {
+            let name = self.with_node(*old, |state| state.launch.name.clone());
+            *old = members
+                .iter()
+                .find(|it| it.name == name)
+                .map_or(*old, |it| it.id);
+        }
+        order
     }
 
     /// Sends an admin command to `node`. The rosters show the effect, whatever the reply.

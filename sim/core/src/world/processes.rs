@@ -77,8 +77,8 @@ pub(super) enum Falsification {
     Hash,
     /// A stored value is wrong.
     Value,
-    /// Its directory is an earlier copy.
-    Rollback,
+    /// Its directory has been an earlier copy since this time, in microseconds.
+    Rollback(u64),
 }
 
 impl ManagedNode {

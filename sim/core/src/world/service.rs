@@ -59,13 +59,6 @@ impl World {
                     | Drill { .. }
             )
         };
-        let holds_requests = |server: Node| {
-            let is_founding = server
-                .stale(SHARD)
-                .ok()
-                .and_then(|it| it.with_order(|order| !order.has_founded_shards()));
-            server.sharding().splitting_into().is_some() || is_founding == Some(true)
-        };
         let record = self.notes.record.lock();
         let mut struck = record
             .strikes
@@ -74,6 +67,18 @@ impl World {
         self.plan.cluster == 0
             && !self.is_healed()
             && struck.all(|it| it.is_some_and(|it| is_harmless(&it.what)))
-            && !self.servers().any(holds_requests)
+            && !self.is_splitting()
+    }
+
+    /// Returns true until the shards of a split have had leaders.
+    pub(crate) fn is_splitting(&self) -> bool {
+        let holds_requests = |server: Node| {
+            let is_founding = server
+                .stale(SHARD)
+                .ok()
+                .and_then(|it| it.with_order(|order| !order.has_founded_shards()));
+            server.sharding().splitting_into().is_some() || is_founding == Some(true)
+        };
+        self.servers().any(holds_requests)
     }
 }

@@ -13,6 +13,9 @@ use crate::{
 /// The share of runs with such a fault, among those with faults and at least three nodes.
 const LASTING: f64 = 0.3;
 
+/// The share of those with shards in which the disk of a leader hangs while its group has nothing to write.
+const IDLE_HANG: f64 = 0.2;
+
 /// The number of requests in a row for which a cluster with a slow node gets more time.
 const SLOW_REQUESTS: u64 = 10;
 
@@ -22,12 +25,33 @@ const LINK_CHECK_TIMEOUTS: u64 = 500;
 /// The number of election timeouts in which a leader finds that its disk hangs, and has tried all successors.
 const HANG_TIMEOUTS: u64 = 60;
 
-/// Adds one fault to its share of the plans.
-pub(super) fn add_fault(plan: &mut Plan, rng: &mut Rng) {
-    let is_possible = plan.nodes >= 3 && !plan.beyond && !plan.faults.is_empty();
-    if !is_possible || !rng.chance(LASTING) || !Feature::LastingFaults.is_enabled() {
+/// Adds such faults to their shares of the plans.
+pub(super) fn add_faults(plan: &mut Plan, rng: &mut Rng) {
+    if plan.nodes < 3
+        || plan.beyond
+        || plan.faults.is_empty()
+        || !Feature::LastingFaults.is_enabled()
+    {
         return;
     }
+    if rng.chance(LASTING) {
+        add_fault(plan, rng);
+    }
+    if plan.shards > 1 && rng.chance(IDLE_HANG) {
+        let what = FaultKind::Stuck {
+            who: FaultTarget::Leader,
+            syncs_only: rng.chance(0.5),
+        };
+        plan.faults.push(Fault {
+            shard: rng.between(0, plan.shards.into()) as u32,
+            ..Fault::new(Trigger::Settled, what, Until::Never)
+        });
+        plan.liveness_ms += HANG_TIMEOUTS * plan.election_ms();
+    }
+}
+
+/// Adds one that begins among the other faults.
+fn add_fault(plan: &mut Plan, rng: &mut Rng) {
     let who = match rng.below(4) {
         0 => FaultTarget::Nodes(vec![NodeId(rng.between(1, plan.nodes))]),
         1 | 2 if plan.zones > 0 => FaultTarget::Zone(rng.between(1, plan.zones)),

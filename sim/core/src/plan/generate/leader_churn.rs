@@ -43,6 +43,12 @@ impl FaultGenerator {
             if self.rng.chance(0.2) {
                 faults.push(self.member_change(ms));
             }
+            if self.rng.chance(0.25) {
+                faults.extend(unheard_handover(
+                    ms.saturating_sub(election_ms),
+                    election_ms,
+                ));
+            }
             if self.rng.chance(0.25) && Feature::SlowLeaders.is_enabled() {
                 faults.push(self.slow_clock(when.clone(), length));
             }
@@ -222,4 +228,28 @@ fn early_cut(ms: u64, length: u64) -> Fault {
         shard: 0,
         salt: None,
     }
+}
+
+/// Generates a leader that resigns, and hears nothing from the first vote for its successor on.
+fn unheard_handover(ms: u64, length_ms: u64) -> [Fault; 2] {
+    let voted = Trigger::Event {
+        node: None,
+        event: NodeEvent::VoteSent,
+        nth: 1,
+        from_ms: ms,
+    };
+    let cut = Cut::Deaf {
+        side: FaultTarget::Leader,
+    };
+    let until = Until::After { ms: length_ms };
+    [
+        Fault::new(
+            Trigger::At { ms },
+            FaultKind::Resign {
+                who: FaultTarget::Leader,
+            },
+            until,
+        ),
+        Fault::new(voted, FaultKind::Partition { cut }, until),
+    ]
 }

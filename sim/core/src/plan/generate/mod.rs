@@ -259,8 +259,8 @@ pub(super) fn plan(seed: u64) -> Plan {
     let outage = quiet_phase::choose(&mut plan, &mut part(93));
     shapes::add_learner(&mut plan, &mut part(99));
     aimed_crashes::add(&mut plan, &mut part(100));
-    lasting::add_fault(&mut plan, &mut part(97));
-    let is_temporary = |fault: &Fault| is_temporary(&fault.what);
+    lasting::add_faults(&mut plan, &mut part(97));
+    let is_temporary = |fault: &Fault| fault.when.is_late() || is_temporary(&fault.what);
     plan.late_founder = nodes >= 3
         && !has_pods
         && plan.faults.iter().all(is_temporary)

@@ -17,6 +17,9 @@ const EPISODE: f64 = 0.04;
 /// The share of single nodes whose clusters grow before they lose their data.
 const GROWN: f64 = 0.3;
 
+/// The share of those that are cut off when they return to an earlier copy.
+const APART: f64 = 0.5;
+
 /// The share of rollbacks that exceed the fault budget.
 const BEYOND: f64 = 0.4;
 
@@ -133,6 +136,20 @@ fn lose_first_node(plan: &mut Plan, rng: &mut Rng) {
         what,
         Until::After { ms: length_ms },
     );
+    // It then leads alone for a while.
+    if !is_wiped && rng.chance(APART) {
+        let cut = Cut::Split {
+            side: FaultTarget::Nodes(vec![NodeId(1)]),
+        };
+        let until = Until::After {
+            ms: 3 * ROLL_CALL_MS / 2,
+        };
+        plan.add_fault(
+            Trigger::At { ms: ms - 1 },
+            FaultKind::Partition { cut },
+            until,
+        );
+    }
     plan.safety_ms = plan.safety_ms.max(ms + 2 * ROLL_CALL_MS);
 }
 

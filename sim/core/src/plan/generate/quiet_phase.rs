@@ -108,7 +108,7 @@ fn log_rot(rng: &mut Rng) -> LogRot {
         stops_cleanly: rng.chance(0.5),
         later_writes: if is_last { 0 } else { rng.below(writes) },
         loses_block: rng.chance(0.5),
-        strikes_all: rng.chance(0.3),
+        strikes_all: rng.chance(0.4),
         cut_starts: rng.below(4),
     }
 }

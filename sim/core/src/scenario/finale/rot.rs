@@ -84,9 +84,36 @@ impl World {
         self.saw("a node noticed the damage of an acknowledged entry");
         if nodes.len() < 3 || rot.strikes_all {
             let salvaged = check_salvage(self.drive(first).clone(), self.limits(first), intact);
-            return as_process(salvaged).await.map_err(violation);
+            as_process(salvaged).await.map_err(violation)?;
         }
-        self.await_repair(nodes, &keys).await
+        match nodes.len() {
+            1 => Ok(()),
+            _ if rot.strikes_all => self.await_alarm(nodes, &keys).await,
+            _ => self.await_repair(nodes, &keys).await,
+        }
+    }
+
+    /// Starts all nodes, whose logs are damaged. Checks that they serve again, and have all keys or an alarm.
+    async fn await_alarm(self: &Arc<Self>, nodes: &[NodeId], keys: &[Bytes]) -> OracleResult {
+        nodes.iter().for_each(|node| self.release(*node));
+        let served = self.await_writes(nodes).await;
+        // A node refuses to start if it may have lost its vote.
+        if nodes.iter().any(|node| self.is_lost(*node)) {
+            return Ok(());
+        }
+        served?;
+        let Some(Ok(reader)) = self.server(nodes[0]).map(|it| it.stale(SHARD)) else {
+            return Ok(());
+        };
+        let deadline = self.deadline();
+        while let Some(key) = missing_key(&reader, keys).await
+            && self.corruption_alarms().is_empty()
+        {
+            let what = format!("the acknowledged {key} is lost without an alarm");
+            self.pause_until(deadline, || violation(what)).await?;
+        }
+        self.saw("a cluster served again after damage to all its logs");
+        Ok(())
     }
 
     /// Gives limits to `node` under which no flush takes the writes of the finale out of its log.

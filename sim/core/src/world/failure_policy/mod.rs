@@ -12,7 +12,7 @@
 //! the text: the drive knows the files that faults have damaged and the operations that they have failed, and the error must
 //! blame one of those. A wrong answer is never explained. Beyond the budget every reason is accepted.
 //!
-//! Two oracles make further allowances. A replica whose drive was damaged may have lost log entries (MONO): the
+//! Two oracles make further allowances. A replica whose log was damaged may have lost entries (MONO): the
 //! product must notice and restore them, but its terms and votes still bind it. The contents of a drive that is
 //! not [sound](super::World::is_sound) are not read behind the server's back (AUD): the server's own answers
 //! are checked like any others.

@@ -96,7 +96,7 @@ impl MemberTenures {
         let tenures = self.members.iter_mut();
         for (id, tenure) in tenures.filter(|(_, tenure)| tenure.ordinal == ordinal) {
             let member = roster.members.get(*id);
-            tenure.may_return = member.is_some_and(|it| it.data_dir_id == 0);
+            tenure.may_return = member.is_none_or(|it| it.data_dir_id == 0);
             (tenure.has_lost_volume, tenure.has_returned) = (true, false);
         }
     }

@@ -61,7 +61,9 @@ impl World {
         }
         let detail = || json!({ "node": node, "how": how, "files": files });
         self.note(EventSource::World, "disk-corrupted", &[node.0], detail);
-        self.monitor.lock().oracles.drive_damaged(node);
+        if files.iter().any(|file| !file.starts_with("shard-")) {
+            self.monitor.lock().oracles.drive_damaged(node);
+        }
         self.weigh_loss(copies);
     }
 }

@@ -110,6 +110,20 @@ impl World {
         }
     }
 
+    /// Returns the time of the rollback of one founder among several, in microseconds, if no other fault has touched data or members.
+    pub(crate) fn only_rollback_us(&self) -> Option<u64> {
+        let [node] = Vec::from_iter(self.impaired())[..] else {
+            return None;
+        };
+        let is_alone = self.plan.nodes >= 3
+            && self.node_ids().into_iter().eq(self.plan.node_ids())
+            && self.is_sound(node);
+        match self.with_node(node, |state| state.falsified) {
+            Some(Falsification::Rollback(us)) if is_alone => Some(us),
+            _ => None,
+        }
+    }
+
     /// Lets the oracles expect what a log without its end shows: the terms and votes of an earlier copy.
     fn allow_for_lost_end(&self, node: NodeId, how: Corruption) {
         let is_log = self.drive(node).damaged().contains(LOG_DIR);
@@ -124,7 +138,7 @@ impl World {
             self.monitor.lock().oracles.drive_damaged(node);
         }
         self.with_node(node, |state| {
-            state.falsified = Some(Falsification::Rollback)
+            state.falsified = Some(Falsification::Rollback(self.now_us()))
         });
         self.forget_promises(node);
         self.weigh_loss(Copies::One);
