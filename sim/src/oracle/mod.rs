@@ -16,7 +16,7 @@
 //! | KEEP | [`lease_promises`]: a follower supports no other candidate until its promise to the leader expires, restarts included | at every event, in runs that trust clocks |
 //! | SHRD | [`shard_order`]: a shard applies only its own revisions, in order; [`shard_members`]: it loses no replica before it has the next | at every entry |
 //! | IDEN | no node accepts a stream from the clone of a running member, or from another cluster; those servers check it | at every stream |
-//! | LINE | [`lineage`]: two histories share no position | at every event, after a rollback beyond the fault budget |
+//! | LINE | [`lineage`]: two histories share no position, and no read returns the one that has lost | at every event and at the end, after a rollback beyond the fault budget |
 //! | CLK | [`log_time`] runs no faster than the leaders' clocks | at every event |
 //! | MEM | [`bounded_resources`]: logs, files and memory stay within bounds | four times a second |
 //! | LIN | [`linearizability`] of the clients' history, by revision and by search | at every reply; at the end |
@@ -39,7 +39,7 @@
 //! | LIVE | liveness: the healed cluster serves and agrees within the plan's bound | at the end |
 //! | ENG | [the storage engine alone](crate::engine) keeps every acknowledged write, and its batches are atomic | after the run |
 //! | DET | determinism: the same plan gives the same events | on a second run |
-//! | PAN | no server panics, refuses to start, or stops serving without an excuse | always |
+//! | PAN | no server panics, refuses to start, or stops serving unless a fault explains it | always |
 //!
 //! The last four have no state: the run itself detects them. Two modules hold the common knowledge of the
 //! others: [`observed_state`] is the durable and volatile state of all replicas, and [`mod@reference`] is a simple

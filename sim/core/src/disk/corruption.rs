@@ -6,7 +6,7 @@
 //! # Fault budget within a drive
 //! No other node knows whom a node voted for. So the log stores the vote twice, in two blocks of a file, and
 //! tolerates the loss of one. A file of the log is therefore damaged at most once in its lifetime. This leaves
-//! an intact copy of everything that was acknowledged, as in the cluster.
+//! an intact copy of the vote.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

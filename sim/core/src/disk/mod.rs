@@ -18,7 +18,7 @@
 //!   slow, or *stuck*: operations do not return.
 //! * **Damage** ([`corruption`]): bits flip, sectors turn to garbage, and acknowledged writes turn out to be
 //!   lost or misdirected. Or a directory is gone, or everything. The drive knows what is damaged
-//!   ([`Drive::damaged`]), so that excuses can be verified.
+//!   ([`Drive::damaged`]), and which operations have failed, to be compared with what an error blames.
 //! * **Images** ([`Drive::image`]): other possible results of a power loss at this moment, to be opened beside
 //!   the run.
 //! * **Process crash**: the kernel survives, and with it everything that was written.

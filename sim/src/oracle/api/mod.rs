@@ -78,8 +78,6 @@ pub(super) struct ApiOracles {
     is_calm: bool,
     /// True if the plan has an operator who raises an alarm.
     has_alarm_fault: bool,
-    /// True if a disk may be full.
-    may_be_full: bool,
 }
 
 /// A call.
@@ -127,12 +125,6 @@ impl ApiOracles {
             retention: RetainedHistory::new(plan),
             is_calm: plan.is_calm() && !plan.small_bounds,
             has_alarm_fault: plan.faults.iter().any(|it| it.what == FaultKind::Alarm),
-            may_be_full: (plan.faults.iter()).any(|fault| {
-                matches!(
-                    fault.what,
-                    FaultKind::Failing { .. } | FaultKind::Crowd { .. }
-                )
-            }),
         }
     }
 

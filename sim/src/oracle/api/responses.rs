@@ -48,7 +48,10 @@ impl ApiOracles {
         if call.is_repeated {
             return check_private(window, result);
         }
-        if result.as_ref().is_err_and(|status| self.is_excused(status)) {
+        if result
+            .as_ref()
+            .is_err_and(|status| self.is_unserved(status))
+        {
             return Ok(());
         }
         expected.extend(window.denials().map(|error| Err(error.into())));
@@ -69,7 +72,7 @@ impl ApiOracles {
             header,
             response,
             roster,
-            may_be_full: self.may_be_full,
+            may_be_full: !self.is_calm,
         };
         if !defects.is_empty() {
             // The state machine finds some defects itself, after it has checked the caller.
@@ -91,16 +94,16 @@ impl ApiOracles {
     }
 
     /// Returns true if an error says that the cluster could not execute the call, as faults may cause at any time.
-    fn is_excused(&self, status: &Status) -> bool {
+    fn is_unserved(&self, status: &Status) -> bool {
         let says = |text| status.message().contains(text);
         match status.code() {
             Code::Unavailable => !says(NO_LEADER),
             Code::Internal => !self.is_calm && !is_not_done(status),
             Code::DeadlineExceeded => true,
             Code::ResourceExhausted => {
-                self.may_be_full && says("space")
-                    || says("backups are in progress")
-                    || !self.is_calm && says(TOO_MANY_REQUESTS) && is_not_done(status)
+                let is_shortage = says("space") || says(TOO_MANY_REQUESTS);
+                says("backups are in progress")
+                    || !self.is_calm && is_shortage && is_not_done(status)
             }
             Code::FailedPrecondition => {
                 says("needs cluster version") || says("the data of a lone survivor")

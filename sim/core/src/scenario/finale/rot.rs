@@ -1,6 +1,6 @@
 //! Logs in which an acknowledged entry is damaged while the cluster is down: on one node, or on all of them.
 //!
-//! The fault budget never damages an only copy, and the usual oracles excuse any loss on a damaged drive. Here the entry is
+//! The usual oracles permit any loss from a damaged log. Here the entry is
 //! known, so a node must notice its loss, even if it is the last one. It must keep all other entries, until a leader has restored
 //! its log or an operator continues without the damaged ones.
 

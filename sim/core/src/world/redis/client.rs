@@ -51,7 +51,7 @@ pub(super) fn is_refusal(reply: &RedisReply) -> bool {
 }
 
 /// Checks that a reply is an error which faults may cause.
-pub(super) fn check_excused(reply: &RedisReply) -> OracleResult {
+pub(super) fn check_unserved(reply: &RedisReply) -> OracleResult {
     match is_refusal(reply) || reply.is_error("UNKNOWN") {
         true => Ok(()),
         false => Err(Violation::new(
@@ -242,7 +242,7 @@ impl StringClient {
             RedisReply::Text(_) if writes => self.show(&command, key, Some(&own), fresh),
             RedisReply::Text(value) => self.show(&command, key, Some(&value), fresh),
             RedisReply::Null if !writes => self.show(&command, key, None, fresh),
-            reply => check_excused(&reply)?,
+            reply => check_unserved(&reply)?,
         }
         Ok(())
     }
@@ -252,7 +252,7 @@ impl StringClient {
         match self.call("SCRIPT|KILL".to_owned()).await {
             RedisReply::Text(_) => Ok(()),
             reply if reply.is_error("NOTBUSY") => Ok(()),
-            reply => check_excused(&reply),
+            reply => check_unserved(&reply),
         }
     }
 }

@@ -7,7 +7,7 @@ use sisyphus::{
 };
 
 use super::{
-    client::{StringClient, check_excused, is_refusal},
+    client::{StringClient, check_unserved, is_refusal},
     ledger::miscounted,
     session::RedisReply,
 };
@@ -79,7 +79,7 @@ impl StringClient {
         let Some(value) = reply.number() else {
             let has_no_effect = raises && is_refusal(reply);
             self.world.redis.ledger.lock().counter(&used.key).possible -= i64::from(has_no_effect);
-            return check_excused(reply);
+            return check_unserved(reply);
         };
         let text = Some(value.to_string()).filter(|_| *reply != RedisReply::Null);
         self.show(command, &used.key, text.as_deref(), used.fresh);
@@ -204,7 +204,7 @@ impl StringClient {
                     RedisReply::Array(it)
                 ))),
             },
-            reply => check_excused(&reply),
+            reply => check_unserved(&reply),
         }
     }
 
