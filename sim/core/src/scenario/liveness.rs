@@ -65,10 +65,9 @@ impl World {
         self.restart_removed();
         Box::pin(self.check_core(outage)).await?;
         self.check_service(|_| true).await?;
-        let deadline = self.deadline();
         // A server may have found its drive damaged only when it was asked.
-        self.await_settled_members(deadline).await?;
-        counted(self.await_removed(deadline).await)?;
+        self.await_settled_members().await?;
+        counted(self.await_removed(self.deadline()).await)?;
         self.await_version().await?;
         self.await_placement().await?;
         self.await_convergence().await?;
@@ -121,8 +120,8 @@ impl World {
         self: &Arc<Self>,
         is_asked: impl Fn(NodeId) -> bool,
     ) -> OracleResult {
+        self.await_settled_members().await?;
         let deadline = self.deadline();
-        self.await_settled_members(deadline).await?;
         let mut slots = self.slots();
         slots.retain(|slot| is_asked(self.node_in_slot(*slot)));
         for slot in &slots {
@@ -131,12 +130,17 @@ impl World {
         self.check_features(&slots).await
     }
 
-    /// Waits until every lost machine is replaced and no membership change is in progress.
-    async fn await_settled_members(&self, deadline: u64) -> OracleResult {
-        self.await_owed(deadline, "the membership change did not complete", || {
-            !self.is_changing_members()
-        })
-        .await
+    /// Waits until every lost machine is replaced and no membership change is in progress. Each change has its own deadline,
+    /// since they are made one after the other.
+    async fn await_settled_members(&self) -> OracleResult {
+        while self.is_changing_members() {
+            let before = self.node_ids();
+            let has_advanced = || !self.is_changing_members() || self.node_ids() != before;
+            let complaint = "the membership change did not complete";
+            self.await_owed(self.deadline(), complaint, has_advanced)
+                .await?;
+        }
+        Ok(())
     }
 
     /// Checks that a write through the node in `slot` succeeds before the deadline.

@@ -129,13 +129,12 @@ impl ReleaseOperator {
         self.until(|objects| objects.pods.keys().all(|it| objects.answered.contains(it)))
             .await;
         self.set_replicas(replicas, outage);
-        let mut is_disturbed = false;
+        let disturbs = |it: &FaultKind| it.who().is_some() || it.cuts_links();
+        let was_disturbed = self.world.has_active_fault(disturbs);
+        let strikes = self.world.count_strikes(disturbs);
         while !self.is_settled() {
             // A pod that does not serve ends at once, with its vote.
-            is_disturbed |= self
-                .world
-                .has_active_fault(|it| it.who().is_some() || it.cuts_links());
-            if is_disturbed {
+            if was_disturbed || self.world.count_strikes(disturbs) > strikes {
                 self.world.weigh_loss(Copies::None);
             }
             sleep(POLL).await;

@@ -298,6 +298,16 @@ impl World {
         (state.active.keys()).any(|index| is_such(&self.plan.faults[*index].what))
     }
 
+    /// Returns the number of faults of such a kind that have struck so far.
+    pub(super) fn count_strikes(&self, is_such: fn(&FaultKind) -> bool) -> usize {
+        let record = self.notes.record.lock();
+        let kinds = record
+            .strikes
+            .iter()
+            .map(|it| &self.plan.faults[it.place].what);
+        kinds.filter(|kind| is_such(kind)).count()
+    }
+
     /// Returns whether the fault phase is over.
     pub(crate) fn is_healed(&self) -> bool {
         self.nemesis.state.lock().is_healed
