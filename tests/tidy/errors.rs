@@ -28,15 +28,13 @@ const SEARCHES: [&str; 9] = [
 ];
 
 /// The files that may, because others have written the texts.
-const READERS: [&str; 4] = [
+const READERS: [&str; 3] = [
     // Those of earlier releases.
     "src/cluster/former_texts.rs",
     // The client, which also talks to etcd. Its protocol defines errors by their messages.
     "src/cli/sicli/",
     // `serde` has no type for an unknown field.
     "src/server/json/methods.rs",
-    // An operator replaces a node whose error names a damaged file, so the text is what is judged.
-    "sim/core/src/world/failure_policy/excuses.rs",
 ];
 
 /// Returns the code before the tests in one line, since a chain of calls may take several.
