@@ -83,10 +83,12 @@ async fn edit(file: &Path) -> Result<(), CommandError> {
         .await;
     let problem = match ended {
         Ok(status) if status.success() => return Ok(()),
-        Ok(status) => status.to_string(),
+        // The shell's codes for a command that it cannot run.
+        Ok(status) if matches!(status.code(), Some(126 | 127)) => format!("{status}; set EDITOR"),
+        Ok(status) => format!("{status}; nothing was written"),
         Err(error) => error.to_string(),
     };
-    let message = format!("the editor {}: {problem}; set EDITOR", editor.display());
+    let message = format!("the editor {}: {problem}", editor.display());
     Err(kept(CommandError::usage(message), file))
 }
 
