@@ -106,7 +106,7 @@ impl World {
 
     /// Records what the cluster does not owe any more, after a fault has impaired a node.
     pub(in crate::world) fn weigh_loss(&self, copies: Copies) {
-        let lacks_core = !self.has_core_beside(&BTreeSet::new());
+        let lacks_core = !self.has_core_beside(&self.never_started());
         let mut shortfalls = self.shortfalls(&BTreeSet::new(), copies);
         shortfalls.retain(|it| it.committed > 0);
         let mut monitor = self.monitor.lock();
@@ -117,7 +117,16 @@ impl World {
     /// Returns true if faults have taken the majority of some group, and it has none again.
     pub(crate) fn lacks_core(&self) -> bool {
         let has_lost_core = self.monitor.lock().has_lost_core;
-        has_lost_core && !self.has_core_beside(&BTreeSet::new())
+        has_lost_core && !self.has_core_beside(&self.never_started())
+    }
+
+    /// Returns the nodes that have never had a replica. A late founder may need a majority of the others to let it join.
+    fn never_started(&self) -> BTreeSet<NodeId> {
+        let has_started = |node: &NodeId| self.group(SHARD, |it| it.holders.contains_key(node));
+        self.node_ids()
+            .into_iter()
+            .filter(|it| !has_started(it))
+            .collect()
     }
 
     /// Returns whether a minority of `nodes` may stay away while the cluster is judged: they and no others
