@@ -32,7 +32,7 @@ impl Machine {
 
     /// Prepares to receive the whole state.
     pub async fn install(&self) -> Result<Install, MachineError> {
-        Ok(Install::whole(self.db(), self.state.revision).await)
+        Ok(Install::whole(self.db(), &self.state).await)
     }
 
     /// Prepares to receive the changes after a revision, which must be known.

@@ -187,9 +187,9 @@ impl SnapshotReceiver {
 }
 
 impl Install {
-    /// Prepares to receive the whole state beside the data of an engine, which ends at a revision.
-    pub(crate) async fn whole(db: &Db, revision: Revision) -> Self {
-        let replaced = ReplacedState::new(db, revision);
+    /// Prepares to receive the whole state beside the data that an engine has for `state`.
+    pub(crate) async fn whole(db: &Db, state: &State) -> Self {
+        let replaced = ReplacedState::new(db, state);
         Install::new(Destination::Restore(
             Box::new(db.restore().await),
             replaced,
@@ -197,13 +197,19 @@ impl Install {
         ))
     }
 
-    /// Returns a key and a revision at which the snapshot has another value than the machine, which keeps its own.
+    /// Returns a key and a revision at which the snapshot has another value than the machine.
     #[doc(hidden)]
     pub fn contradiction(&self) -> Option<&(Bytes, Revision)> {
         match &self.destination {
             Destination::Restore(_, replaced, _) => replaced.contradiction.as_ref(),
             Destination::Audit(_) | Destination::Changes { .. } => None,
         }
+    }
+
+    /// Returns true if the machine takes such values from the snapshot. Otherwise it keeps its own.
+    #[doc(hidden)]
+    pub fn gives_way(&self) -> bool {
+        matches!(&self.destination, Destination::Restore(_, replaced, _) if replaced.gives_way)
     }
 
     /// Prepares to check a snapshot that is not installed.
@@ -270,7 +276,15 @@ impl Install {
 
     async fn take(&mut self, item: Item) -> Result<(), MachineError> {
         match item {
-            Item::Note(note) => self.take_note(note),
+            Item::Note(note) => {
+                self.take_note(note)?;
+                if let (Destination::Restore(_, replaced, _), Some((_, state))) =
+                    (&mut self.destination, &self.state)
+                {
+                    replaced.meet(state);
+                }
+                Ok(())
+            }
             Item::Version(key, seq, value) => {
                 self.check(&key, seq, value.as_ref())
                     .map_err(|what| self.chunks.bad(what))?;

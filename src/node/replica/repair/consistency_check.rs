@@ -59,8 +59,10 @@ pub(crate) struct BatchHashes {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct InstalledState {
     pub state: StateHash,
-    /// True if the replica has kept a value that differs from the sender's.
+    /// True if the replica had a value that differs from the sender's.
     pub is_contradicted: bool,
+    /// True if that value counts as wrong, because no digest can decide about it any more.
+    pub is_outvoted: bool,
 }
 
 /// The doubts about a state that its data directory records.
@@ -156,6 +158,15 @@ impl ConsistencyCheck {
         if installed.is_contradicted {
             self.digests.doubt(state.index);
             self.recorded.is_disputed = true;
+        }
+        if installed.is_outvoted {
+            let shard = group.outbox.shard;
+            self.outvoted = Some(Repair {
+                cause: RepairCause::Outvoted,
+                reason: FailureCause::Outvoted(shard).because(format!(
+                    "{shard}: this replica was outvoted: it had values of another history when the cluster was split"
+                )),
+            });
         }
         self.trust = Trust::Unverified;
         self.recorded.is_unverified = true;

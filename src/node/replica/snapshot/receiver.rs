@@ -156,10 +156,12 @@ impl Applier {
             let marked = self.marks.set(Doubt::Unverified, true).await;
             marked.map_err(LsmError::from)?;
             let is_contradicted = self.mark_contradiction(from, &install).await?;
+            let is_outvoted = is_contradicted && install.gives_way();
             self.machine.finish_install(install).await?;
             return Ok(ChunkStep::Installed(InstalledState {
                 state: self.state_hash(),
                 is_contradicted,
+                is_outvoted,
             }));
         }
         incoming.next += 1;
@@ -168,14 +170,14 @@ impl Applier {
         Ok(ChunkStep::Word(word))
     }
 
-    /// Marks the replica as disputed if it keeps a value that differs from the snapshot's. Returns true then.
+    /// Marks the replica as disputed if it has a value that differs from the snapshot's. Returns true then.
     async fn mark_contradiction(&self, from: NodeId, install: &Install) -> Result<bool, LsmError> {
         let Some((key, revision)) = install.contradiction() else {
             return Ok(false);
         };
         let (shard, key) = (self.outbox.shard, key.escape_ascii());
         tracing::error!(
-            "{shard}: {from} has another value than this node at revision {revision} of the key \"{key}\"; each keeps its own"
+            "{shard}: {from} has another value than this node at revision {revision} of the key \"{key}\""
         );
         self.marks.set(Doubt::Disputed, true).await?;
         if let Some(observer) = &self.outbox.observer {
