@@ -26,6 +26,8 @@ pub(super) enum Scenario {
     Disagreement,
     /// One node's data or identity is at fault.
     OneNode,
+    /// A node returns on an earlier copy of its directory.
+    Rollback,
     /// A fault of a minority lasts while the others must serve.
     Lasting,
     /// The side run converts directories of release 0.1.
@@ -57,6 +59,9 @@ impl Scenario {
             Scenario::Diverged => plan.finale == Some(Finale::Divergence),
             Scenario::Rot => matches!(plan.finale, Some(Finale::Rot(_))),
             Scenario::Disagreement => plan.finale == Some(Finale::Disagreement),
+            Scenario::Rollback => {
+                has_fault(|fault| matches!(fault.what, FaultKind::Rollback { .. }))
+            }
             Scenario::Lasting => {
                 has_fault(|fault| fault.until == Until::Never && !fault.when.is_late())
             }

@@ -1,6 +1,6 @@
 //! The checks of a cluster that has lost acknowledged writes, or the majority of a group.
 //!
-//! It invents no value. It serves again by itself, or after the command that its health report names. If only a restore or a forced
+//! It invents no value, and a node that has led alone gives way with its evidence. It serves again by itself, or after the command that its health report names. If only a restore or a forced
 //! cluster can help, each node that takes no write reports that as critical.
 
 use std::{
@@ -48,6 +48,7 @@ impl World {
         };
         self.await_owed(self.deadline(), "two nodes keep leading", || leaders() <= 1)
             .await?;
+        self.await_evidence().await?;
         for number in 0..self.plan.workload.keys {
             for slot in self.slots() {
                 let call = Call::Get { key: key(number) };
@@ -58,6 +59,26 @@ impl World {
         let events = self.recorder.events();
         let rolled_back_us = self.only_rollback_us();
         self.ask_oracles(|oracles| oracles.check_values(&events, rolled_back_us))
+    }
+
+    /// Waits until the first node of a grown cluster has kept its history as evidence, if it has led alone on an earlier copy.
+    async fn await_evidence(&self) -> OracleResult {
+        let usurper = self.group(SHARD, |group| group.usurper);
+        let is_only_fault =
+            |node: &NodeId| self.impaired() == [*node].into() && self.is_sound(*node);
+        let Some(node) = usurper.filter(is_only_fault) else {
+            return Ok(());
+        };
+        let has_evidence = || {
+            self.drive(node)
+                .paths()
+                .iter()
+                .any(|it| it.starts_with("evidence"))
+        };
+        let complaint =
+            format!("{node} has led alone beside the cluster, and keeps no evidence of its writes");
+        self.await_owed(self.deadline(), complaint, has_evidence)
+            .await
     }
 
     /// Writes to all shards through `node`. If that fails, an operator follows its health report. Errors: it owes the write, or a

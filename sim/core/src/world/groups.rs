@@ -39,6 +39,10 @@ pub(crate) struct GroupRecord {
     present: BTreeMap<NodeId, Index>,
     /// The nodes that have installed a snapshot since a state was falsified, and the last entry that each had applied before.
     pub copies: BTreeMap<NodeId, Index>,
+    /// The nodes that know themselves as the only voter.
+    sole_voters: BTreeSet<NodeId>,
+    /// A node that has elected itself as that, although the group had grown.
+    pub usurper: Option<NodeId>,
     /// An entry after which every state has the value that is to be falsified.
     pub value_written: Index,
 }
@@ -68,7 +72,16 @@ impl GroupRecord {
                 );
             }
             Event::Committed { index } => self.committed = self.committed.max(index),
+            Event::Members { membership } if membership.electors().eq([node]) => {
+                self.sole_voters.insert(node);
+            }
+            Event::Members { .. } => {
+                self.sole_voters.remove(&node);
+            }
             Event::Leader { term } if Some((term, node)) > self.leader => {
+                if self.sole_voters.contains(&node) && self.membership.voters.len() > 1 {
+                    self.usurper = Some(node);
+                }
                 let before = self.leader.replace((term, node)).map(|(_, before)| before);
                 self.former_leader = before.filter(|it| *it != node).or(self.former_leader);
             }

@@ -23,6 +23,9 @@ const APART: f64 = 0.5;
 /// The share of rollbacks that exceed the fault budget.
 const BEYOND: f64 = 0.4;
 
+/// The share of those whose lost history is so long that it has more entries than the other one when they meet.
+const LONG_HISTORY: f64 = 0.7;
+
 /// The share of episodes whose holder returns only after the victim.
 const LATE_HOLDER: f64 = 0.25;
 
@@ -57,6 +60,8 @@ pub(super) fn add_faults(plan: &mut Plan, scapegoat: Option<NodeId>, mut rng: Rn
     let features = [
         Feature::NeededDamage,
         Feature::LostFiles,
+        Feature::Rollbacks,
+        // Twice, because they have the most variants.
         Feature::Rollbacks,
         Feature::Clones,
         Feature::ForeignClusters,
@@ -235,6 +240,9 @@ impl EpisodeGenerator<'_> {
         // Each crash of all nodes is followed by an election without some of them.
         let wait_ms = if is_beyond { ROLL_CALL_MS } else { 0 };
         self.to_ms += wait_ms;
+        if is_beyond && self.rng.chance(LONG_HISTORY) {
+            self.to_ms += self.rng.between(800, 1_600);
+        }
         let who = self.after_victim(0);
         let file_ms = self
             .rng
