@@ -17,10 +17,11 @@ impl Gateway {
         context: &RequestContext,
     ) -> Result<Roster, RequestError> {
         loop {
+            let leader = self.host.leader(SHARD);
             let reason = match self.attempt_admin(command, context).await? {
                 AdminResult::Done(at) => return self.members_as_of(at, context).await,
                 AdminResult::Transferring(node) => {
-                    if self.is_led_by(node, context).await {
+                    if self.is_led_by(|it| it == node, context).await {
                         return self.members_as_of(LogPosition::default(), context).await;
                     }
                     // The leader has abandoned the transfer and continues, so a retry is safe.
@@ -28,7 +29,7 @@ impl Gateway {
                 }
                 AdminResult::Rejected(error) => return Err(error.into()),
                 AdminResult::Unknown(reason) => {
-                    return self.resolve(command, reason, context).await;
+                    return self.resolve(command, leader, reason, context).await;
                 }
                 AdminResult::NotDone(reason) => reason,
             };
@@ -88,12 +89,18 @@ impl Gateway {
     async fn resolve(
         &self,
         command: &AdminCommand,
+        former_leader: Option<NodeId>,
         reason: String,
         context: &RequestContext,
     ) -> Result<Roster, RequestError> {
         // A leader that transfers leadership may be deposed before it can reply.
-        if let AdminCommand::Lead(Some(to)) = command
-            && self.is_led_by(*to, context).await
+        if let AdminCommand::Lead(to) = *command
+            && let is_other = |it| {
+                former_leader.is_some_and(|former| former != it)
+                    && self
+                        .is_led_by(|it| to.map_or(is_other(it), |to| to == it), context)
+                        .await
+            }
         {
             return self.members_as_of(LogPosition::default(), context).await;
         }
@@ -118,11 +125,15 @@ impl Gateway {
         Err(RequestError::Unknown(reason))
     }
 
-    /// Waits until `node` leads. False if it does not within two election timeouts, which cover the transfer
+    /// Waits until a wanted node leads. False if none does within two election timeouts, which cover the transfer
     /// and the announcement of the new leader.
-    async fn is_led_by(&self, node: NodeId, context: &RequestContext) -> bool {
+    async fn is_led_by(
+        &self,
+        is_wanted: impl Fn(NodeId) -> bool,
+        context: &RequestContext,
+    ) -> bool {
         for _ in 0..2 * self.limits.election_ticks {
-            if self.host.leader(SHARD) == Some(node) {
+            if self.host.leader(SHARD).is_some_and(&is_wanted) {
                 return true;
             }
             if !self.pause(context).await {
