@@ -1,11 +1,13 @@
 //! The standard gRPC health service. A node is serving while it knows a leader, holds its replicas and has not failed.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use tonic_health::{
-    ServingStatus,
-    pb::health_server::{Health, HealthServer},
-    server::{HealthReporter, health_reporter},
+use futures_util::{StreamExt, stream::BoxStream};
+use tonic::{Request, Response, Status};
+use tonic_health::pb::{
+    HealthCheckRequest, HealthCheckResponse,
+    health_check_response::ServingStatus,
+    health_server::{Health, HealthServer},
 };
 
 use crate::{
@@ -16,46 +18,105 @@ use crate::{
     gateway::Gateway,
 };
 
-/// Interval at which the node's state is polled; the maximum delay of a change.
+/// Interval at which the node's state is polled for watches; the maximum delay of a change.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The reported services: the whole node, and the KV service.
 const SERVICES: [&str; 2] = ["", "etcdserverpb.KV"];
 
-/// Creates the service and starts a task that updates it. After `stopping` the node is not serving.
+/// Judges the node at each call. All watches share one task that polls.
+#[derive(Clone)]
+pub(super) struct HealthService {
+    gateway: Gateway,
+    stopping: watch::Receiver<bool>,
+    /// The last verdict.
+    latest: Arc<watch::Sender<ServingStatus>>,
+}
+
+/// Creates the service and starts its task. After `stopping` the node is not serving.
 pub(super) fn service(
     tasks: &mut Tasks,
     gateway: Gateway,
     clock: Clock,
     stopping: watch::Receiver<bool>,
-) -> HealthServer<impl Health> {
-    let (reporter, service) = health_reporter();
-    tasks.spawn(update(reporter, gateway, clock, stopping));
-    service
+) -> HealthServer<HealthService> {
+    let service = HealthService {
+        gateway,
+        stopping,
+        latest: Arc::new(watch::Sender::new(ServingStatus::NotServing)),
+    };
+    tasks.spawn(service.clone().poll(clock));
+    HealthServer::new(service)
 }
 
-async fn update(
-    reporter: HealthReporter,
-    gateway: Gateway,
-    clock: Clock,
-    mut stopping: watch::Receiver<bool>,
-) {
-    let mut reported = None;
-    loop {
-        let serving = is_serving(&gateway).await;
-        if reported != Some(serving) {
-            report(&reporter, serving).await;
-            reported = Some(serving);
-        }
-        let is_stopping = select! {
-            biased;
-            _ = stopping.wait_for(|stopping| *stopping) => true,
-            () = clock.sleep(POLL_INTERVAL) => false,
-        };
-        if is_stopping {
-            return report(&reporter, false).await;
+impl HealthService {
+    async fn poll(mut self, clock: Clock) {
+        let mut is_stopping = false;
+        while !is_stopping {
+            is_stopping = select! {
+                biased;
+                _ = self.stopping.wait_for(|stopping| *stopping) => true,
+                () = clock.sleep(POLL_INTERVAL) => false,
+            };
+            if self.latest.receiver_count() > 0 {
+                self.judge().await;
+            }
         }
     }
+
+    /// Returns the present status, and tells the watches if it has changed.
+    async fn judge(&self) -> ServingStatus {
+        let status = match is_serving(&self.gateway).await && !*self.stopping.borrow() {
+            true => ServingStatus::Serving,
+            false => ServingStatus::NotServing,
+        };
+        self.latest
+            .send_if_modified(|latest| std::mem::replace(latest, status) != status);
+        status
+    }
+}
+
+#[tonic::async_trait]
+impl Health for HealthService {
+    async fn check(
+        &self,
+        request: Request<HealthCheckRequest>,
+    ) -> Result<Response<HealthCheckResponse>, Status> {
+        check_name(request.get_ref())?;
+        Ok(Response::new(encode(self.judge().await)))
+    }
+
+    type WatchStream = BoxStream<'static, Result<HealthCheckResponse, Status>>;
+
+    async fn watch(
+        &self,
+        request: Request<HealthCheckRequest>,
+    ) -> Result<Response<Self::WatchStream>, Status> {
+        check_name(request.get_ref())?;
+        self.judge().await;
+        let mut latest = self.latest.subscribe();
+        latest.mark_changed();
+        let changes = futures_util::stream::unfold(latest, async |mut latest| {
+            latest.changed().await.ok()?;
+            let status = *latest.borrow_and_update();
+            Some((Ok(encode(status)), latest))
+        });
+        Ok(Response::new(changes.boxed()))
+    }
+}
+
+fn check_name(request: &HealthCheckRequest) -> Result<(), Status> {
+    match SERVICES.contains(&request.service.as_str()) {
+        true => Ok(()),
+        false => Err(Status::not_found(format!(
+            "unknown service: ask for one of {SERVICES:?}"
+        ))),
+    }
+}
+
+fn encode(status: ServingStatus) -> HealthCheckResponse {
+    let status = status.into();
+    HealthCheckResponse { status }
 }
 
 async fn is_serving(gateway: &Gateway) -> bool {
@@ -66,14 +127,4 @@ async fn is_serving(gateway: &Gateway) -> bool {
         && !gateway.is_verifying()
         && status.shards.iter().all(|shard| shard.damage.is_none())
         && gateway.await_replicas(&context).await.is_ok()
-}
-
-async fn report(reporter: &HealthReporter, serving: bool) {
-    let status = match serving {
-        true => ServingStatus::Serving,
-        false => ServingStatus::NotServing,
-    };
-    for service in SERVICES {
-        reporter.set_service_status(service, status).await;
-    }
 }

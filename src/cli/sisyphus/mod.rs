@@ -22,6 +22,7 @@ mod import;
 mod log_filter;
 mod migrate;
 mod output;
+mod readiness;
 #[cfg(test)]
 mod reference_tests;
 mod run;

@@ -14,7 +14,7 @@ use tokio::{
     signal::unix::{Signal, SignalKind, signal},
 };
 
-use super::{ProgramError, etcd::WARNINGS_TARGET, log_filter, systemd};
+use super::{ProgramError, etcd::WARNINGS_TARGET, log_filter, readiness, systemd};
 use crate::{
     env::{
         log_output,
@@ -107,10 +107,10 @@ pub(super) async fn run_until_stopped(
     ended
 }
 
-/// Tells systemd when the servers have started. Never returns.
+/// Announces when the servers have started. Never returns.
 async fn report_ready(servers: &[Server]) -> Infallible {
     if let Some(server) = servers.last() {
-        systemd::report_ready(server).await;
+        readiness::announce(server).await;
     }
     pending().await
 }

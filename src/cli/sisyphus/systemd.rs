@@ -7,48 +7,24 @@ use std::{
         ffi::OsStrExt,
         net::{SocketAddr, UnixDatagram},
     },
-    time::Duration,
 };
 
 use sisyphus_env::platform::abstract_socket;
 
-use crate::{env::task::sleep, gateway::Gateway, server::Server};
-
 /// The variable with the socket of the service manager.
 const SOCKET: &str = "NOTIFY_SOCKET";
 
-/// The interval at which the node's state is polled.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
-
-/// The time in which the replicas of data shards must reach what their leaders have applied.
-const REPLICA_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// The polls without a leader after which a node counts as started: five seconds. The first node of a cluster has no leader
-/// until the operator starts the next one.
-const LEADERLESS_POLLS_MAX: u32 = 250;
-
-/// Reports that the start is complete, once the node has caught up with a leader. So `systemctl restart` on one machine
-/// after the other keeps the majority. The unit's `TimeoutStartSec` bounds the wait for a leader's data.
-pub(super) async fn report_ready(server: &Server) {
-    if std::env::var_os(SOCKET).is_none() {
-        return;
-    }
-    let mut leaderless = 0;
-    while leaderless < LEADERLESS_POLLS_MAX && !has_caught_up(&server.present_gateway()).await {
-        leaderless += u32::from(!server.present_gateway().has_leader());
-        sleep(POLL_INTERVAL).await;
-    }
-    if leaderless == LEADERLESS_POLLS_MAX {
-        tracing::info!("reporting the start to systemd without a leader");
-    }
+/// Reports that the start is complete.
+pub(super) fn report_ready() {
     notify("READY=1\n");
 }
 
-async fn has_caught_up(gateway: &Gateway) -> bool {
-    let context = gateway.context(REPLICA_TIMEOUT);
-    gateway.has_leader()
-        && gateway.has_caught_up()
-        && gateway.await_replicas(&context).await.is_ok()
+/// Does the same for a node that has found no leader.
+pub(super) fn report_leaderless() {
+    if std::env::var_os(SOCKET).is_some() {
+        tracing::info!("reporting the start to systemd without a leader");
+        report_ready();
+    }
 }
 
 /// Reports that the process is going to end.
