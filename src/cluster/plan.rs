@@ -215,8 +215,7 @@ fn promote(
         None => Some(format!("{id} does not replicate")),
     };
     if let Some(problem) = problem {
-        let text =
-            format!("can only promote a learner member which is in sync with leader: {problem}");
+        let text = format!("the learner is not in sync with the leader: {problem}");
         return Err(AdminError::new(AdminErrorKind::NotReady, text));
     }
     Ok(MembershipPlan {
@@ -288,8 +287,7 @@ fn check_quorum(voters: &BTreeSet<NodeId>, leader: &LeaderView<'_>) -> Result<()
         return Ok(());
     }
     let text = format!(
-        "re-configuration failed due to not enough started members: {active} of the {} remaining voters \
-         are active",
+        "only {active} of the {} remaining voters are active",
         voters.len()
     );
     Err(AdminError::new(AdminErrorKind::Unhealthy, text))

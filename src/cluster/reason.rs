@@ -39,21 +39,6 @@ pub enum Reason {
     InShard(ShardId, Box<Reason>),
 }
 
-impl Reason {
-    /// Returns true if the cause lies in a data shard, so that requests for other keys may succeed.
-    pub fn names_data_shard(&self) -> bool {
-        use Reason::{InShard, ShardBehind, ShardDelays, ShardUnavailable, ShardUnconfirmed};
-        matches!(
-            self,
-            ShardUnavailable(ShardId(1..))
-                | ShardBehind(ShardId(1..))
-                | ShardUnconfirmed(ShardId(1..))
-                | ShardDelays(ShardId(1..), _)
-                | InShard(ShardId(1..), _)
-        )
-    }
-}
-
 impl From<String> for Reason {
     fn from(text: String) -> Self {
         Reason::Other(text)

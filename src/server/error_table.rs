@@ -1,4 +1,4 @@
-//! Compares the tables of errors in the manual with the conversions of both front ends.
+//! Compares the conversions of both front ends with the tables of errors in the manual, and with etcd's.
 
 use std::collections::BTreeMap;
 
@@ -11,9 +11,10 @@ use crate::{
         etcd::{InvalidRequest, is_not_done},
         grpc::errors,
     },
-    cluster::{AdminError, AdminErrorKind},
+    cluster::{AdminError, AdminErrorKind, Reason},
     gateway::GatewayError,
     machine::{Refusal, decode_outcome},
+    types::ShardId,
 };
 
 /// Returns a refusal of every kind, and every error about users, by their numbers in the encoding of outcomes.
@@ -31,7 +32,7 @@ fn refusals() -> Vec<Refusal> {
 /// Returns errors of every kind, each with true if the request may have had an effect.
 fn errors() -> Vec<(GatewayError, bool)> {
     use AdminErrorKind::*;
-    let text = String::new;
+    let text = || "a detail".to_owned();
     let admin = [
         NotFound,
         Exists,
@@ -45,6 +46,7 @@ fn errors() -> Vec<(GatewayError, bool)> {
     let all = [
         GatewayError::Invalid(text().into()),
         GatewayError::Unavailable(text().into()),
+        GatewayError::Unavailable(Reason::ShardBehind(ShardId(2))),
         GatewayError::NoSpace,
         GatewayError::TooLarge(text()),
         GatewayError::Unknown(text().into()),
@@ -52,7 +54,7 @@ fn errors() -> Vec<(GatewayError, bool)> {
     ];
     let all = all
         .into_iter()
-        .chain(admin.map(|kind| AdminError::new(kind, "").into()));
+        .chain(admin.map(|kind| AdminError::new(kind, text()).into()));
     let may_be_done = |error: &GatewayError| {
         use Refusal::{ReplyNotKept, SessionExpired, StaleRequest};
         matches!(
@@ -135,4 +137,26 @@ fn the_manual_tells_the_effect_of_every_http_status() {
         "HTTP",
         found.map(|(error, may_be_done)| (status(error), may_be_done)),
     );
+}
+
+#[test]
+fn a_message_that_begins_as_one_of_etcd_is_that_one_and_has_its_code() {
+    let rows = include_str!("../../tests/data/etcd-errors.tsv").lines();
+    let defined = BTreeMap::from_iter(rows.filter_map(|row| {
+        let (code, message) = row.split_once('\t')?;
+        Some((message, code))
+    }));
+    for (error, _) in errors() {
+        let status = errors::of_request(error);
+        let (message, code) = (status.message(), format!("{:?}", status.code()));
+        match defined.get(message) {
+            // Programs for release 0.4 take `UNAVAILABLE` for a request to repeat.
+            Some(_) if message == "etcdserver: unhealthy cluster" => {}
+            Some(expected) => assert_eq!(code, *expected, "{message}"),
+            None => assert!(
+                !defined.keys().any(|it| message.starts_with(it)),
+                "{message}"
+            ),
+        }
+    }
 }

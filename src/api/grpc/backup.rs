@@ -16,7 +16,7 @@ use tonic::{Code, Status, metadata::MetadataMap};
 
 use super::{Frontend, MaintenanceService, errors, frontend::requires_leader};
 use crate::{
-    api::etcd::{ETCD_VERSION, not_done},
+    api::etcd::{ETCD_VERSION, not_done, reason_of},
     backup::{OWN_FORMAT, piece_bytes},
     env::{
         rare,
@@ -98,7 +98,8 @@ pub(super) fn refused_for_good(status: Status, request: &MetadataMap) -> Status 
     if status.code() != Code::Unavailable || requires_leader(request) {
         return status;
     }
-    not_repeated(with_snapshot_remedy(status.message()))
+    let reason = reason_of(&status).unwrap_or(status.message());
+    not_repeated(format!("etcdserver: {}", with_snapshot_remedy(reason)))
 }
 
 /// Returns an error that etcd's client shows. It repeats a call that is unavailable without end.

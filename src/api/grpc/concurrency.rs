@@ -259,5 +259,7 @@ impl Election for ConcurrencyService {
 }
 
 fn no_leader_key() -> Status {
-    errors::invalid("\"leader\" field must be provided")
+    not_done(Status::invalid_argument(
+        "\"leader\" field must be provided",
+    ))
 }

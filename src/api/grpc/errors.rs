@@ -3,8 +3,8 @@
 //! `docs/errors.md` has the table of codes and effects, which `server/error_table` compares with this file.
 //!
 //! Requests without effect are also marked in the status metadata, because broken connections produce the
-//! same codes. Messages that etcd defines are used verbatim, because its clients compare them. The reason is in the
-//! metadata then.
+//! same codes. Messages that etcd defines are used verbatim, because its clients compare them. Nothing may follow
+//! such a message, so the reason is in the metadata then. `tests/data/etcd-errors.tsv` lists them.
 
 use tonic::Status;
 
@@ -45,16 +45,10 @@ pub fn of_request(error: impl Into<GatewayError>) -> Status {
     }
 }
 
-/// Returns the status that etcd's clients know for a request that no quorum has executed in time. They show no metadata, so a
-/// reason that names a data shard follows the message.
+/// Returns the status that etcd's clients know for a request that no quorum has executed in time.
 fn timed_out(outcome: &str, reason: &Reason) -> Status {
-    let message = "etcdserver: request timed out";
-    let text = format!("{outcome}{reason}");
-    let status = Status::unavailable(match reason.names_data_shard() {
-        true => format!("{message}: {text}"),
-        false => message.to_owned(),
-    });
-    with_reason(status, &text)
+    let status = Status::unavailable("etcdserver: request timed out");
+    with_reason(status, &format!("{outcome}{reason}"))
 }
 
 /// Converts the error of a request that is invalid or unsupported.
@@ -136,18 +130,21 @@ pub(super) fn watch_denial(error: AuthError) -> String {
 
 fn of_admin(error: &AdminError) -> Status {
     let text = format!("etcdserver: {error}");
+    let defined = |message: &str| {
+        let status = Status::failed_precondition(format!("etcdserver: {message}"));
+        with_reason(status, &error.text)
+    };
     match error.kind {
-        AdminErrorKind::BadTransferee => {
-            let status = Status::failed_precondition("etcdserver: bad leader transferee");
-            with_reason(status, &error.text)
+        AdminErrorKind::BadTransferee => defined("bad leader transferee"),
+        AdminErrorKind::NotReady => {
+            defined("can only promote a learner member which is in sync with leader")
         }
+        AdminErrorKind::Unhealthy => defined("unhealthy cluster"),
         AdminErrorKind::Denied => Status::permission_denied(text),
         AdminErrorKind::NotFound => Status::not_found(text),
-        AdminErrorKind::Exists
-        | AdminErrorKind::NotLearner
-        | AdminErrorKind::NotReady
-        | AdminErrorKind::Unhealthy
-        | AdminErrorKind::Impossible => Status::failed_precondition(text),
+        AdminErrorKind::Exists | AdminErrorKind::NotLearner | AdminErrorKind::Impossible => {
+            Status::failed_precondition(text)
+        }
     }
 }
 
@@ -259,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_has_the_reason_where_clients_of_earlier_releases_find_it() {
+    fn the_reason_is_in_the_metadata_and_not_in_a_message_of_etcd() {
         let timed_out = "etcdserver: request timed out";
         let behind = "shard 2 is unavailable, or behind on this node";
         let late = "the outcome is unknown: shard 12: no response within the deadline";
@@ -267,7 +264,7 @@ mod tests {
         let cases = [
             (
                 GatewayError::Unavailable(Reason::ShardBehind(ShardId(2))),
-                format!("{timed_out}: {behind}"),
+                timed_out.to_owned(),
                 behind,
             ),
             (
@@ -275,7 +272,7 @@ mod tests {
                     ShardId(12),
                     Box::new("no response within the deadline".into()),
                 )),
-                format!("{timed_out}: {late}"),
+                timed_out.to_owned(),
                 late,
             ),
             (

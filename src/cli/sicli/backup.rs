@@ -12,7 +12,7 @@ use tonic::{Code, Streaming, metadata::MetadataValue};
 
 use super::{
     ClusterSession, CommandError, CommandResult, NO, UNKNOWN, USAGE,
-    endpoints::Endpoints,
+    endpoints::{Endpoints, describe_error},
     output::{Output, table},
     restore::{self, RestoreArgs},
 };
@@ -190,7 +190,7 @@ async fn transfer<'a>(
             Ok(Ok(None)) => {
                 break Some("the snapshot was damaged or cut off on the way".to_owned());
             }
-            Ok(Err(status)) => break Some(status.message().to_owned()),
+            Ok(Err(status)) => break Some(describe_error(&status)),
             Err(_) => break Some(format!("nothing arrived for {PART_TIMEOUT:?}")),
         };
         read_us = clock.now_us();
@@ -227,7 +227,11 @@ async fn request_snapshot(
             Ok(responses) => return Ok(responses),
             Err(status) => {
                 is_all_down &= status.code() == Code::Unavailable;
-                failures.push(format!("{}: {}", endpoints.address(), status.message()));
+                failures.push(format!(
+                    "{}: {}",
+                    endpoints.address(),
+                    describe_error(&status)
+                ));
             }
         }
         if failures.len() == endpoints.len() {

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::{
     ClusterSession, CommandError, CommandResult,
     args::bytes,
-    endpoints::{Endpoints, is_final},
+    endpoints::{Endpoints, describe_error, is_final},
     held_lease::with_lease,
     output::{Output, format_bytes, json_bytes},
 };
@@ -72,13 +72,13 @@ async fn observe(
                         print(&leader, &mut last, output)?;
                     }
                     Ok(None) => break "the server ended the stream".to_owned(),
-                    Err(status) => break status.message().to_owned(),
+                    Err(status) => break describe_error(&status),
                 }
             },
             Err(status) if is_final(&status) => {
-                return Err(CommandError::usage(status.message()));
+                return Err(CommandError::usage(describe_error(&status)));
             }
-            Err(status) => status.message().to_owned(),
+            Err(status) => describe_error(&status),
         };
         failures.push(format!("{}: {ended}", endpoints.address()));
         endpoints.advance().await;

@@ -71,11 +71,19 @@ impl<'a> Endpoints<'a> {
             match self.call(message.clone(), &call).await {
                 Ok(response) => return Ok(response),
                 Err(status) if is_final(&status) => {
-                    return Err(CommandError::usage(status.message()));
+                    return Err(CommandError::usage(describe_error(&status)));
                 }
                 Err(_) => self.advance().await,
             }
         }
+    }
+}
+
+/// Returns the message of an error, with the reason that a node has put beside it.
+pub(super) fn describe_error(status: &Status) -> String {
+    match crate::api::etcd::reason_of(status) {
+        Some(reason) => format!("{} ({reason})", status.message()),
+        None => status.message().to_owned(),
     }
 }
 

@@ -7,7 +7,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::{
     ClusterSession, CommandError, CommandResult,
     args::{WatchArgs, bytes},
-    endpoints::Endpoints,
+    endpoints::{Endpoints, describe_error},
     kv::{json_kv, prefix_range},
     output::{Output, format_bytes, json_bytes},
 };
@@ -64,13 +64,13 @@ async fn follow(
     });
     let mut responses = match watched.await {
         Ok(responses) => responses,
-        Err(status) => return Ok(status.message().to_owned()),
+        Err(status) => return Ok(describe_error(&status)),
     };
     loop {
         let response: WatchResponse = match responses.message().await {
             Ok(Some(response)) => response,
             Ok(None) => return Ok("the server ended the watch".to_owned()),
-            Err(status) => return Ok(status.message().to_owned()),
+            Err(status) => return Ok(describe_error(&status)),
         };
         if response.canceled {
             let reason = match response.compact_revision {

@@ -43,11 +43,15 @@ use super::{
     messages::MessageReader,
     pieces::{BodyClosed, PieceWriter},
 };
+use crate::api::etcd::reason_of;
 use crate::env::task::{select, timeout};
 use crate::gateway::admission::spawn_for_client;
 
 /// The beginning of headers that become metadata of the call.
 const METADATA_PREFIX: &str = "grpc-metadata-";
+
+/// The header with the reason behind a message of etcd. Its gateway gives metadata such names.
+const REASON_HEADER: &str = "grpc-metadata-sisyphus-reason";
 
 /// The time for which a stream that may remain silent withholds its status, in case it fails.
 const SILENCE_MAX: Duration = Duration::from_millis(200);
@@ -211,7 +215,11 @@ fn error_line(status: &Status) -> Vec<u8> {
 fn error_response(status: &Status) -> Response {
     let text = status.message();
     let body = json!({ "error": text, "code": code(status), "message": text });
-    json_response(http_status(status.code()), body.to_string().into())
+    let mut response = json_response(http_status(status.code()), body.to_string().into());
+    if let Some(reason) = reason_of(status).and_then(|reason| reason.parse().ok()) {
+        response.headers_mut().insert(REASON_HEADER, reason);
+    }
+    response
 }
 
 fn json_response(status: StatusCode, body: Body) -> Response {

@@ -125,7 +125,7 @@ async fn invalid_changes_are_rejected_with_etcds_messages() {
     let silent = cluster.member_promote(promote(2)).await.unwrap_err();
     assert_eq!(silent.code(), Code::FailedPrecondition);
     assert!(
-        silent.message().contains("which is in sync with leader"),
+        silent.message().ends_with("which is in sync with leader"),
         "{silent}"
     );
 
@@ -174,7 +174,7 @@ async fn a_removal_that_would_lose_the_majority_is_rejected() {
     let refused = refused.unwrap_err();
     assert_eq!(refused.code(), Code::FailedPrecondition);
     assert!(
-        refused.message().contains("not enough started members"),
+        refused.message() == "etcdserver: unhealthy cluster",
         "{refused}"
     );
 }

@@ -86,8 +86,14 @@ async fn a_shard_without_a_majority_stops_no_other() {
     let node = Caller::of(&cluster, cluster.running()[0]).await;
     let hasty = node.with_header("grpc-timeout: 500m");
     let refused = hasty.call("kv/range", below("data")).await;
-    let name = format!("request timed out: shard {lost} is unavailable");
-    assert!(refused.text().contains(&name), "{}", refused.text());
+    let message = r#""message":"etcdserver: request timed out""#;
+    assert!(refused.text().contains(message), "{}", refused.text());
+    let at = cluster.running()[0];
+    let (_, text) = sicli(&cluster, at, "get data --prefix");
+    assert!(
+        text.contains(&format!("shard {lost} is unavailable")),
+        "{text}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -35,6 +35,7 @@ impl ApiOracles {
         result: &Result<ApiResponse, Status>,
         roster: Option<&Roster>,
     ) -> OracleResult {
+        result.as_ref().err().map_or(Ok(()), check_whole_text)?;
         let facts = window.facts;
         let requests::TranslatedRequest { command, defects } = requests::translate(facts, None);
         let lacks_leader = facts.requires_leader && facts.is_leader_absent && !facts.has_leader;
@@ -110,6 +111,21 @@ impl ApiOracles {
             }
             _ => false,
         }
+    }
+}
+
+/// Checks that nothing follows a message that etcd defines. Its Go client would not recognise the error.
+fn check_whole_text(status: &Status) -> OracleResult {
+    let rows = include_str!("../../../../tests/data/etcd-errors.tsv").lines();
+    let defined = rows.filter_map(|row| Some(row.split_once('\t')?.1));
+    let message = status.message();
+    let begun = defined.filter(|it| message.starts_with(it));
+    match begun.max_by_key(|it| it.len()) {
+        Some(begun) if begun != message => Err(Violation::new(
+            "API",
+            format!("the error {message:?} continues after etcd's {begun:?}"),
+        )),
+        _ => Ok(()),
     }
 }
 

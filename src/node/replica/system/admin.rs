@@ -186,10 +186,9 @@ fn transfer_leadership(group: &mut RaftGroup, to: Option<NodeId>) -> RequestStep
         Err(error @ TransferError::NoVoter(_)) => {
             rejected(AdminErrorKind::BadTransferee, error.to_string())
         }
-        Err(error @ TransferError::NoSuccessor) => rejected(
-            AdminErrorKind::Unhealthy,
-            format!("unhealthy cluster: {error}"),
-        ),
+        Err(error @ TransferError::NoSuccessor) => {
+            rejected(AdminErrorKind::Unhealthy, error.to_string())
+        }
     }
 }
 
