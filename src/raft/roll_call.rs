@@ -45,7 +45,7 @@ pub(super) struct RollCall {
     unanswered: Option<BTreeMap<NodeId, PartialAnswer>>,
     /// The number of ticks that the wait lasts at least.
     ticks_min: u64,
-    /// True if a voter had not answered by the end of the wait.
+    /// True if a voter had not answered by the end of the wait, or a history may be lost.
     is_incomplete: bool,
     /// True once the replica has followed a leader, or has leapt.
     is_settled: bool,
@@ -202,6 +202,11 @@ impl Raft {
         shared.ask_voters();
     }
 
+    /// Has the replica leap before it supports a candidate, because another cluster may have continued the same log.
+    pub fn suspect_lost_history(&mut self) {
+        self.shared.roll_call.is_incomplete = true;
+    }
+
     /// Has a sole voter wait for the whole patience of its roll call, so that the voters of a larger group can call it.
     pub fn await_forgotten_voters(&mut self) {
         if self.shared.is_only_voter() {
@@ -227,7 +232,7 @@ impl SharedState {
             call.term = self.term;
             // At its first start, a replica of a new cluster has nothing to forget.
             let has_past = self.term > 0 || self.is_reopened;
-            call.is_incomplete = has_past && (is_alone || !silent.is_empty());
+            call.is_incomplete |= has_past && (is_alone || !silent.is_empty());
         }
         if call
             .ticks

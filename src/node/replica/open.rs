@@ -211,6 +211,11 @@ fn assemble(
         hash: machine.hash(),
     });
     outbox.observe_mark(restored.damaged);
+    // An earlier import or restore of the same data may have had elections.
+    let is_newly_founded = machine.reader().origin().is_some()
+        && restored.entries.is_empty()
+        && restored.hard_state.term == restored.base.at.term
+        && restored.hard_state.vote.is_none();
     let (jobs, queued) = channel::<ApplierJob>(APPLIER_JOBS);
     let mut applier = applier(node, &outbox, machine, queued);
     applier.log_base = replaces.is_some().then_some(restored.base.at.index);
@@ -230,6 +235,9 @@ fn assemble(
     // A holder of a more recent log is asked at every heartbeat, and must not expire in between.
     let patience = ROLL_CALL_MS.div_ceil(config.limits.tick_ms);
     raft.call_roll(patience.max(config.limits.election_ticks.into()));
+    if is_newly_founded {
+        raft.suspect_lost_history();
+    }
     // The first node of a grown cluster may have lost its disk, or be on an earlier copy of it. Its peers call it within that
     // time, if it has an address.
     let has_address = config.founders.iter().all(|founder| founder.peer.is_some());
