@@ -9,16 +9,24 @@
 use std::path::PathBuf;
 
 /// Every .proto file with a message or service of its own, relative to `proto/`.
-const FILES: [&str; 8] = [
+const FILES: [&str; 9] = [
     "etcd/auth.proto",
     "etcd/kv.proto",
     "etcd/rpc.proto",
     "etcd/lock.proto",
     "etcd/election.proto",
+    "discovery.proto",
     "peer.proto",
     "repair.proto",
     "shards.proto",
 ];
+
+/// The fields of `StatusResponse` that came after release 0.4. Programs build its types from literals and implement its services,
+/// so later additions are only in the descriptors. `src/admin/etcd_additions.rs` serves them.
+const LATER_STATUS_FIELDS: [&str; 3] = ["storageVersion", "dbSizeQuota", "downgradeInfo"];
+
+/// The method that came after release 0.4, and the beginning of the names of its messages.
+const DOWNGRADE: &str = "Downgrade";
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let manifest = PathBuf::from(std::env::var("CARGO_MANIFEST_DIR")?);
@@ -29,7 +37,24 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     let descriptors = out.join("descriptors.bin");
     let mut set = protox::compile(FILES, [&proto])?;
-    std::fs::write(&descriptors, protox::prost::Message::encode_to_vec(&set))?;
+    let mut released = set.clone();
+    for file in &mut released.file {
+        file.message_type
+            .retain(|message| !message.name().starts_with(DOWNGRADE));
+        for service in &mut file.service {
+            service.method.retain(|method| method.name() != DOWNGRADE);
+        }
+        for message in &mut file.message_type {
+            let is_status = message.name() == "StatusResponse";
+            message
+                .field
+                .retain(|field| !is_status || !LATER_STATUS_FIELDS.contains(&field.name()));
+        }
+    }
+    std::fs::write(
+        &descriptors,
+        protox::prost::Message::encode_to_vec(&released),
+    )?;
     // etcd's JSON has the name `peerURLs`, which the generated code would turn into `peer_ur_ls`.
     let messages = set.file.iter_mut().flat_map(|file| &mut file.message_type);
     for field in messages.flat_map(|message| &mut message.field) {

@@ -50,6 +50,16 @@ pub mod v3electionpb {
     tonic::include_proto!("v3electionpb");
 }
 
+/// The members and the state of a node, without a login.
+#[allow(
+    missing_docs,
+    clippy::all,
+    reason = "generated from proto/discovery.proto"
+)]
+pub mod sisyphuspb {
+    tonic::include_proto!("sisyphuspb");
+}
+
 /// The messages between nodes.
 #[allow(missing_docs, clippy::all, reason = "generated from proto/peer.proto")]
 pub mod peer {

@@ -29,6 +29,8 @@ mod rpc {
         };
     }
 
+    pub use sisyphus_proto::generated::sisyphuspb;
+
     pub mod etcd {
         pub use sisyphus_proto::{fields::*, metadata::*};
     }

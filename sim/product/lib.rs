@@ -16,7 +16,7 @@ pub mod proto;
 pub mod rpc {
     pub use sisyphus_wire::*;
 
-    pub use crate::{api::etcd, proto};
+    pub use crate::{api::etcd, proto, proto::sisyphuspb};
 }
 
 pub use sisyphus_base::{codec, rng, types};

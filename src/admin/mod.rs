@@ -7,12 +7,16 @@
 //! | module | purpose |
 //! |---|---|
 //! | `shards`, `repair` | the administration of shards and of their repairs |
+//! | `etcd_additions` | the parts of etcd's protocol that the released types lack |
 //! | `health`, `reflection` | the standard services of gRPC |
 
+mod etcd_additions;
 mod health;
 mod reflection;
 mod repair;
 mod shards;
+
+use std::num::NonZero;
 
 // The names by which the files of this crate import other layers.
 use sisyphus_api as api;
@@ -26,11 +30,12 @@ use sisyphus_proto::generated as proto;
 use tonic::service::Routes;
 
 use self::{
-    api::grpc::{AuthService, ClusterService, Frontend, MaintenanceService},
+    api::grpc::{AuthService, ClusterService, DiscoveryService, Frontend, MaintenanceService},
     env::{
         Clock,
         task::{Tasks, watch},
     },
+    etcd_additions::StatusMethod,
     gateway::Gateway,
     proto::{
         etcdserverpb::{
@@ -39,6 +44,7 @@ use self::{
         },
         repair::repair_server::RepairServer,
         shards::shards_server::ShardsServer,
+        sisyphuspb::discovery_server::DiscoveryServer,
     },
     repair::RepairService,
     shards::ShardsService,
@@ -49,13 +55,22 @@ pub fn routes(
     frontend: Frontend,
     gateway: Gateway,
     directory: Directory,
-    maintenance: MaintenanceService,
+    (maintenance, quota_bytes): (MaintenanceService, Option<NonZero<u64>>),
     clock: Clock,
     tasks: &mut Tasks,
     stopping: watch::Receiver<bool>,
 ) -> Routes {
-    let members = ClusterService::new(frontend.clone(), directory);
+    let members = ClusterService::new(frontend.clone(), directory.clone());
+    let status = StatusMethod {
+        maintenance: maintenance.clone(),
+        gateway: gateway.clone(),
+        quota_bytes,
+    };
     let routes = Routes::new(ClusterServer::new(members))
+        .add_service(DiscoveryServer::new(DiscoveryService::new(
+            frontend.clone(),
+            directory,
+        )))
         .add_service(MaintenanceServer::new(maintenance))
         .add_service(ShardsServer::new(ShardsService {
             frontend: frontend.clone(),
@@ -65,7 +80,7 @@ pub fn routes(
             frontend: frontend.clone(),
             gateway: gateway.clone(),
         }))
-        .add_service(AuthServer::new(AuthService::new(frontend)))
+        .add_service(AuthServer::new(AuthService::new(frontend.clone())))
         .add_service(health::service(tasks, gateway, clock, stopping));
-    reflection::add_to(routes)
+    reflection::add_to(etcd_additions::add_to(routes, status, frontend))
 }

@@ -21,6 +21,8 @@ pub enum Need {
     Keys,
     /// As for `Keys`, but for each message of a stream. The stream itself is not refused, as in etcd.
     Messages,
+    /// All users, as far as the node knows them. It answers also while it has no leader.
+    KnownLogin,
     /// All users.
     Login,
     /// Administrators.
@@ -60,12 +62,12 @@ const TABLE: &[(&str, Need)] = &[
     ("Election/Leader", Need::Keys),
     ("Election/Observe", Need::Keys),
     ("Election/Resign", Need::Keys),
-    ("Cluster/MemberList", Need::Nothing),
+    ("Cluster/MemberList", Need::KnownLogin),
     ("Cluster/MemberAdd", Need::Root),
     ("Cluster/MemberRemove", Need::Root),
     ("Cluster/MemberUpdate", Need::Root),
     ("Cluster/MemberPromote", Need::Root),
-    ("Maintenance/Status", Need::Nothing),
+    ("Maintenance/Status", Need::KnownLogin),
     // The state machine lets only administrators change one.
     ("Maintenance/Alarm", Need::Login),
     ("Maintenance/Defragment", Need::Root),
@@ -73,6 +75,10 @@ const TABLE: &[(&str, Need)] = &[
     ("Maintenance/HashKV", Need::Root),
     ("Maintenance/Snapshot", Need::Root),
     ("Maintenance/MoveLeader", Need::Root),
+    ("Maintenance/Downgrade", Need::Root),
+    // They show no more than `/v1/status`.
+    ("Discovery/Members", Need::Nothing),
+    ("Discovery/Status", Need::Nothing),
     ("Shards/List", Need::Login),
     ("Shards/Place", Need::Root),
     ("Shards/Split", Need::Root),
@@ -99,7 +105,7 @@ const TABLE: &[(&str, Need)] = &[
     ("Auth/RoleDelete", Need::Root),
     ("Auth/RoleGrantPermission", Need::Root),
     ("Auth/RoleRevokePermission", Need::Root),
-    // The standard services for health and reflection are those of libraries, and ask nobody.
+    // The standard services for health and reflection ask nobody.
     ("ServerReflection/ServerReflectionInfo", Need::Nothing),
     ("Health/Check", Need::Nothing),
     ("Health/Watch", Need::Nothing),
@@ -166,7 +172,7 @@ fn row_of(path: &str) -> &str {
 pub fn class_of(path: &str) -> WorkClass {
     let method = row_of(path);
     match Need::of(method) {
-        Ok(Need::Root | Need::Nothing) => WorkClass::Urgent,
+        Ok(Need::Root | Need::KnownLogin | Need::Nothing) => WorkClass::Urgent,
         _ if URGENT.contains(&method) => WorkClass::Urgent,
         _ => WorkClass::Usual,
     }
@@ -229,7 +235,7 @@ impl Need {
             Need::Nothing | Need::Messages => true,
             // Strangers do not even reach the log.
             Need::Keys => *caller != Caller::Anonymous || !auth.is_enabled(),
-            Need::Login => auth.check_user(caller).is_ok(),
+            Need::KnownLogin | Need::Login => auth.check_user(caller).is_ok(),
             Need::Root => auth.check_root(caller).is_ok(),
         }
     }

@@ -3,7 +3,10 @@
 use serde::Serialize;
 
 use super::Members;
-use crate::{raft::Membership, types::LogPosition};
+use crate::{
+    raft::{Aim, Membership},
+    types::{LogPosition, NodeId},
+};
 
 /// The membership as of one log entry: voters and learners with their names and addresses. It describes both
 /// the membership that is applied and the one that is pending in a node's log.
@@ -16,4 +19,12 @@ pub struct Roster {
     pub membership: Membership,
     /// Names, addresses and state of the members.
     pub members: Members,
+}
+
+impl Roster {
+    /// Returns true if a member was added as a voter, and is still catching up.
+    #[doc(hidden)]
+    pub fn awaits_promotion(&self, id: NodeId) -> bool {
+        self.membership.learners.get(&id) == Some(&Aim::Vote)
+    }
 }

@@ -23,6 +23,12 @@ pub fn with_snapshot_remedy(reason: &str) -> String {
 }
 
 impl Gateway {
+    /// Returns true if the cluster began with the data of an etcd, as far as this node knows.
+    #[doc(hidden)]
+    pub fn began_in_etcd(&self) -> bool {
+        self.host.stale(SHARD).is_ok_and(|it| it.began_in_etcd())
+    }
+
     /// Returns the state of this node, with every write that was acknowledged before. Errors: no quorum confirms that.
     pub async fn snapshot(&self) -> Result<Snapshot, RequestError> {
         self.confirmed_snapshot().await.map_err(|error| {

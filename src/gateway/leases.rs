@@ -1,12 +1,12 @@
 //! Leases.
 
-use std::pin::pin;
+use std::{pin::pin, sync::atomic::Ordering};
 
 use super::{Gateway, RequestContext, SHARD, WriteReply};
 use crate::{
     GatewayError, GatewayResult,
     env::task::timeout,
-    machine::{Access, AuthError, Expiry, KeyRange, QueryError, REPLY_BYTES_MAX, Refusal, Request},
+    machine::{Access, Expiry, KeyRange, REPLY_BYTES_MAX, Refusal, Request},
     node::LeaseResult,
     rpc::{LeaseRequest, LeaseTime},
 };
@@ -69,7 +69,12 @@ impl Gateway {
             self.check_lease_holder(id, context).await?;
         }
         let request = LeaseRequest::KeepAlive(id);
-        time_of(self.ask_for_leases(request, context).await?)
+        let time = time_of(self.ask_for_leases(request, context).await?)?;
+        let renewals = u64::from(time.is_some());
+        self.activity
+            .renewals
+            .fetch_add(renewals, Ordering::Relaxed);
+        Ok(time)
     }
 
     /// Returns the times of a lease, or `None` if it does not exist or has ended. The deadline of a key counts as a lease, so that
@@ -94,28 +99,25 @@ impl Gateway {
         time_of(self.ask_for_leases(request, context).await?)
     }
 
-    /// Returns the ids of all leases, ascending. Users see those of keys that they may read.
+    /// Returns the ids of all leases, ascending. Errors: the caller may not read the keys of all.
     #[doc(hidden)]
     pub async fn lease_ids(&self, context: &RequestContext) -> GatewayResult<Vec<i64>> {
         let (count, _) = self.host.stale(SHARD)?.lease_count();
         self.reserve_response(count * LISTED_BYTES, context).await?;
-        let LeaseResult::All(mut ids) = self.ask_for_leases(LeaseRequest::List, context).await?
-        else {
+        let LeaseResult::All(ids) = self.ask_for_leases(LeaseRequest::List, context).await? else {
             return Err(mismatched());
         };
         let settings = self.recent_settings(context).await?;
         if !settings.auth.is_unrestricted(&context.caller) {
             let reader = self.linearizable_reader(context).await?;
-            let mut visible = Vec::new();
-            for id in ids {
-                let read = pin!(reader.check_lease(id, Access::Read));
-                match (self.await_shards(&reader, &KeyRange::all(), context, read)).await? {
-                    Ok(()) => visible.push(id),
-                    Err(QueryError::Refused(Refusal::Auth(AuthError::PermissionDenied))) => {}
-                    Err(error) => return Err(self.read_error(error, &context.caller).await.into()),
+            for id in &ids {
+                let read = pin!(reader.check_lease(*id, Access::Read));
+                if let Err(error) =
+                    (self.await_shards(&reader, &KeyRange::all(), context, read)).await?
+                {
+                    return Err(self.read_error(error, &context.caller).await.into());
                 }
             }
-            ids = visible;
         }
         Ok(ids)
     }

@@ -33,6 +33,7 @@
 //! * `shards`: the routes of writes and the waits of reads in a cluster with several shards.
 //! * `split`: the requests that begin and cancel a split.
 
+mod activity;
 mod admin;
 #[doc(hidden)]
 pub mod admission;
@@ -85,6 +86,16 @@ use std::{
 
 use parking_lot::Mutex;
 
+#[doc(hidden)]
+pub use self::{
+    activity::{Activity, Presence},
+    backup::with_snapshot_remedy,
+    ceilings::Ceiling,
+    error::{GatewayError, GatewayResult},
+    placement::PlacementCommand,
+    prefixes::{PrefixSize, PrefixSizes, PrefixTraffic},
+    recovery::ShardRecovery,
+};
 use self::{
     admission::ClientAdmission,
     ceilings::LeaseLimit,
@@ -95,15 +106,6 @@ use self::{
     recurrence::Recurrence,
     slow_requests::SlowRequests,
     whole_range::WholeRanges,
-};
-#[doc(hidden)]
-pub use self::{
-    backup::with_snapshot_remedy,
-    ceilings::Ceiling,
-    error::{GatewayError, GatewayResult},
-    placement::PlacementCommand,
-    prefixes::{PrefixSize, PrefixSizes, PrefixTraffic},
-    recovery::ShardRecovery,
 };
 pub use self::{
     context::RequestContext,
@@ -150,6 +152,7 @@ pub struct Gateway {
     leader_lookout: Arc<Semaphore>,
     log_time: LogTimeCheck,
     traffic: Arc<TrafficSample>,
+    activity: Arc<Activity>,
     /// The evidence for the health report.
     failures: Arc<FailedWrites>,
     trends: Arc<Mutex<Trends>>,
@@ -168,6 +171,7 @@ impl Gateway {
             large_replies: Recurrence::default(),
             lease_limit: LeaseLimit::default(),
             lease_count: Arc::default(),
+            activity: Arc::default(),
             whole_ranges: WholeRanges::default(),
 
             refusals: Arc::new(LogLimit::new(clock.clone())),

@@ -67,6 +67,7 @@ pub async fn start(
     let options = NodeOptions {
         compaction_interval_ms: startup.compaction_interval_ms,
         zone: startup.zone.clone(),
+        learners_max: startup.max_learners,
     };
     let host = Node::start_with(node, environment, options).await;
     let host = host.map_err(|error| StartError::in_data_dir(&config, error))?;

@@ -86,6 +86,7 @@ pub use command::{
     tag_of_command,
 };
 pub use error::{MachineError, QueryError};
+pub use kv::change_counts::ChangeCounts;
 pub use kv::scan_turns::ScanTurn;
 pub use kv::selection::{Selection, Selector, SortBy};
 #[doc(hidden)]

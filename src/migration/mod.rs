@@ -71,7 +71,9 @@ pub use import::{ImportSource, ImportSummary, import};
 
 pub use self::{
     bbolt::has_magic as is_etcd_database,
-    export::{ExportError, ExportedPages, ScratchSpace, SortedExport, SortingExport},
+    export::{
+        ExportError, ExportedPages, ScratchSpace, SortedExport, SortingExport, export_to_file,
+    },
     import::{import_backup, verify},
     restored::{RestoredDirectory, RestoredError},
 };

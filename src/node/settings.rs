@@ -43,6 +43,8 @@ pub struct NodeOptions {
     pub compaction_interval_ms: Option<NonZero<u64>>,
     /// The zone of the node, so that the replicas of a shard get different ones; empty if it is unknown.
     pub zone: String,
+    /// The maximum number of members that are added as learners, while this node leads.
+    pub learners_max: Option<NonZero<usize>>,
 }
 
 /// The interfaces of a node to its environment.

@@ -22,6 +22,7 @@ use crate::{
         },
     },
     env::task::{Semaphore, Tasks, watch},
+    lifecycle::settings::SnapshotFormat,
     migration::ScratchSpace,
     proto::{
         etcdserverpb::{kv_server::KvServer, lease_server::LeaseServer, watch_server::WatchServer},
@@ -62,9 +63,11 @@ impl Ports<'_> {
     fn maintenance(&self, frontend: Frontend) -> MaintenanceService {
         let service = MaintenanceService::new(frontend);
         let (disk, reserve_bytes) = self.host.scratch_space();
-        match self.settings.snapshot.is_for_etcd() {
-            true => service.with_etcd_snapshots(ScratchSpace::new(disk, reserve_bytes)),
-            false => service,
+        let scratch = ScratchSpace::new(disk, reserve_bytes);
+        match self.settings.snapshot.format {
+            SnapshotFormat::Auto => service.with_snapshots_by_origin(scratch),
+            SnapshotFormat::Etcd => service.with_etcd_snapshots(scratch),
+            SnapshotFormat::Sisyphus => service,
         }
     }
 
@@ -79,6 +82,7 @@ impl Ports<'_> {
         let limits = &self.settings.config.limits;
         let frontend = self
             .frontend(&app)
+            .with_etcd_answers(self.settings.startup.initial_cluster.is_some())
             .with_progress_interval(self.settings.api.watch_progress_interval());
         let watches = Arc::new(WatchService::new(frontend.clone(), stopping.clone()));
         let leases = LeaseService::new(frontend.clone(), stopping.clone());
@@ -88,7 +92,10 @@ impl Ports<'_> {
             frontend.clone(),
             self.gateway.clone(),
             self.directory.clone(),
-            self.maintenance(frontend.clone()),
+            (
+                self.maintenance(frontend.clone()),
+                self.settings.startup.quota_bytes,
+            ),
             self.clock.clone(),
             tasks,
             stopping,

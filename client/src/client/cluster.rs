@@ -3,7 +3,7 @@
 
 use tonic::transport::Channel;
 
-use super::{Client, ClientError, call::AttemptMetadata};
+use super::{Client, ClientError, call::AttemptMetadata, discovery};
 use crate::{
     rpc::proto::etcdserverpb::{
         AlarmMember, AlarmRequest, Member, MemberAddRequest, MemberListRequest, MemberListResponse,
@@ -35,8 +35,8 @@ impl Client {
 
     async fn list(&mut self, linearizable: bool) -> Result<MemberListResponse, ClientError> {
         let send = |channel: Channel, metadata: AttemptMetadata| {
-            let request = metadata.request(MemberListRequest { linearizable });
-            async move { ClusterClient::new(channel).member_list(request).await }
+            let request = move || metadata.clone().request(MemberListRequest { linearizable });
+            discovery::members(channel, request)
         };
         self.read(send).await
     }

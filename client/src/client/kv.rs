@@ -13,7 +13,6 @@ use crate::{
             ResponseHeader, StatusRequest, StatusResponse, TxnRequest, TxnResponse,
             compare::{CompareResult, CompareTarget, TargetUnion},
             kv_client::KvClient,
-            maintenance_client::MaintenanceClient,
             request_op,
         },
         mvccpb::KeyValue,
@@ -151,9 +150,9 @@ impl Client {
     ) -> impl Future<Output = Result<Index, ClientError>> + Send {
         boxed(async move {
             let send = |channel, metadata: AttemptMetadata| {
-                let request = metadata.request(StatusRequest {});
+                let request = move || metadata.clone().request(StatusRequest {});
                 async move {
-                    let status = MaintenanceClient::new(channel).status(request).await?;
+                    let status = super::discovery::status(channel, request).await?;
                     // A node that has failed or has no leader may have missed many entries.
                     let mut errors = status.get_ref().errors.iter();
                     match errors.find(|error| !is_alarm(error)) {
@@ -330,10 +329,13 @@ impl super::Connections {
     ) -> impl Future<Output = Result<(StatusResponse, Option<u64>), String>> + Send {
         boxed(async move {
             let (number, channel) = self.connect(at, within).await?;
-            let mut request = tonic::Request::new(StatusRequest {});
-            request.set_timeout(within);
-            let mut client = MaintenanceClient::new(channel);
-            let answer = crate::env::task::timeout(within, client.status(request)).await;
+            let request = || {
+                let mut request = tonic::Request::new(StatusRequest {});
+                request.set_timeout(within);
+                request
+            };
+            let asked = super::discovery::status(channel, request);
+            let answer = crate::env::task::timeout(within, asked).await;
             let failure = match answer {
                 Ok(Ok(status)) => {
                     let wall_ms = status.metadata().get(WALL_MS);

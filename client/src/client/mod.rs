@@ -44,6 +44,7 @@ mod dial;
 #[cfg(feature = "simulated")]
 #[path = "dial_simulated.rs"]
 mod dial;
+mod discovery;
 mod error;
 mod kv;
 #[cfg(not(feature = "simulated"))]

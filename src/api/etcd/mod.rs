@@ -50,6 +50,9 @@ use thiserror::Error;
 /// The version of etcd whose API this server has.
 pub const ETCD_VERSION: &str = "3.6.0";
 
+/// The checksum that etcd reports for a store without keys.
+pub const EMPTY_HASH: u32 = 1_084_519_789;
+
 /// A request that is invalid or unsupported. The client must change it.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum InvalidRequest {

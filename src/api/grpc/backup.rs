@@ -43,9 +43,18 @@ type Part = Result<SnapshotResponse, Status>;
 pub(super) struct BackupFormat {
     /// The place where a database of etcd is sorted; `None` for chunks.
     etcd: Option<ScratchSpace>,
+    /// True if only a cluster that began with the data of an etcd sends a database.
+    follows_origin: bool,
 }
 
 impl MaintenanceService {
+    /// Returns the service with snapshots in etcd's format if the cluster was imported from etcd.
+    #[doc(hidden)]
+    pub fn with_snapshots_by_origin(mut self, scratch: ScratchSpace) -> Self {
+        self.format.follows_origin = true;
+        self.with_etcd_snapshots(scratch)
+    }
+
     /// Returns the service with snapshots in etcd's format, which are sorted in `scratch`.
     #[doc(hidden)]
     pub fn with_etcd_snapshots(mut self, scratch: ScratchSpace) -> Self {
@@ -70,8 +79,14 @@ impl BackupFormat {
         let (parts, stream) = channel(2);
         let end = parts.clone().try_reserve_owned();
         let end = end.expect("a new queue has room");
+        let (name, own) = OWN_FORMAT;
+        let is_own = request.get(name).is_some_and(|format| format == own)
+            || self.follows_origin && !frontend.gateway.began_in_etcd();
+        let etcd = self.etcd.clone().filter(|_| !is_own);
+        // etcd sends none.
+        let has_header = etcd.is_none() || !frontend.answers_as_etcd;
         let backup = Backup {
-            header: frontend.local_header().encode(),
+            header: frontend.local_header().encode().filter(|_| has_header),
             frontend: frontend.clone(),
             parts,
             hash: Context::new(&SHA256),
@@ -79,9 +94,6 @@ impl BackupFormat {
             total_bytes: 0,
             _permit: permit,
         };
-        let (name, own) = OWN_FORMAT;
-        let is_own = request.get(name).is_some_and(|format| format == own);
-        let etcd = self.etcd.clone().filter(|_| !is_own);
         spawn_for_client(async move {
             // The error has its own place in the queue, because a stream that just ends would count as complete.
             if let Some(status) = backup.run(snapshot, etcd).await {

@@ -36,27 +36,29 @@ impl ClusterService {
     }
 }
 
-/// Encodes all members, by id.
-fn members(roster: &Roster) -> Vec<pb::Member> {
-    let members = roster.members.iter();
-    members
-        .map(|member| encode_member(member, roster))
-        .collect()
-}
-
-fn encode_member(member: &Member, roster: &Roster) -> pb::Member {
-    let urls = |url: &Option<Endpoint>| url.iter().map(ToString::to_string).collect();
-    pb::Member {
-        id: member.id.0,
-        name: member.name.clone(),
-        peer_urls: urls(&member.peer),
-        client_urls: urls(&member.client),
-        is_learner: !roster.membership.is_voter(member.id),
-        started: member.started,
-    }
-}
-
 impl ClusterService {
+    /// Encodes all members, by id.
+    fn members(&self, roster: &Roster) -> Vec<pb::Member> {
+        let members = roster.members.iter();
+        members
+            .map(|member| self.encode_member(member, roster))
+            .collect()
+    }
+
+    fn encode_member(&self, member: &Member, roster: &Roster) -> pb::Member {
+        let urls = |url: &Option<Endpoint>| url.iter().map(ToString::to_string).collect();
+        let is_voter = roster.membership.is_voter(member.id)
+            || self.frontend.passes_for_voter(member.id, roster);
+        pb::Member {
+            id: member.id.0,
+            name: member.name.clone(),
+            peer_urls: urls(&member.peer),
+            client_urls: urls(&member.client),
+            is_learner: !is_voter,
+            started: member.started,
+        }
+    }
+
     /// Executes an administrative command with the deadline of its request. Errors: the caller is no administrator.
     async fn execute<T: Sync>(
         &self,
@@ -91,7 +93,7 @@ impl ClusterService {
         }
         Ok(MemberListResponse {
             header: self.header(),
-            members: members(&roster),
+            members: self.members(&roster),
         })
     }
 
@@ -172,8 +174,8 @@ impl Cluster for ClusterService {
             .find(|member| member.peer.as_ref() == Some(&peer));
         Ok(Response::new(MemberAddResponse {
             header: self.header(),
-            member: added.map(|member| encode_member(member, &roster)),
-            members: members(&roster),
+            member: added.map(|member| self.encode_member(member, &roster)),
+            members: self.members(&roster),
         }))
     }
 
@@ -187,7 +189,7 @@ impl Cluster for ClusterService {
             .await?;
         Ok(Response::new(MemberRemoveResponse {
             header: self.header(),
-            members: members(&roster),
+            members: self.members(&roster),
         }))
     }
 
@@ -201,7 +203,7 @@ impl Cluster for ClusterService {
             .await?;
         Ok(Response::new(MemberUpdateResponse {
             header: self.header(),
-            members: members(&roster),
+            members: self.members(&roster),
         }))
     }
 
@@ -215,7 +217,7 @@ impl Cluster for ClusterService {
             .await?;
         Ok(Response::new(MemberPromoteResponse {
             header: self.header(),
-            members: members(&roster),
+            members: self.members(&roster),
         }))
     }
 
@@ -224,8 +226,14 @@ impl Cluster for ClusterService {
         request: Request<MemberListRequest>,
     ) -> Result<Response<MemberListResponse>, Status> {
         let context = self.frontend.admit("Cluster/MemberList", &request).await?;
-        let list = self.list(request.get_ref().linearizable, &context).await;
-        list.map(Response::new)
+        let is_linearizable = request.get_ref().linearizable;
+        let list = self.list(is_linearizable, &context).await?;
+        if is_linearizable {
+            // A node that has just started may have learned of users meanwhile.
+            let checked = self.frontend.gateway.check_user(&context);
+            checked.map_err(errors::of_request)?;
+        }
+        Ok(Response::new(list))
     }
 }
 

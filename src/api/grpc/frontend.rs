@@ -56,6 +56,8 @@ pub struct Frontend {
     pub offload: Offload,
     /// The interval at which watches that request it receive their progress.
     pub(super) progress_interval: Duration,
+    /// True if it gives etcd's answers also where programs for release 0.4 expect others.
+    pub(super) answers_as_etcd: bool,
     cluster: u64,
     node: NodeId,
     timeout: Duration,
@@ -80,6 +82,7 @@ impl Frontend {
                 PROGRESS_INTERVAL,
                 Duration::from_millis(20),
             ),
+            answers_as_etcd: false,
             cluster,
             node,
             timeout,
@@ -91,6 +94,15 @@ impl Frontend {
     pub fn with_progress_interval(self, interval: Option<Duration>) -> Self {
         Frontend {
             progress_interval: interval.unwrap_or(self.progress_interval),
+            ..self
+        }
+    }
+
+    /// Sets whether it answers as a node with etcd's settings does.
+    #[doc(hidden)]
+    pub fn with_etcd_answers(self, answers_as_etcd: bool) -> Self {
+        Frontend {
+            answers_as_etcd,
             ..self
         }
     }

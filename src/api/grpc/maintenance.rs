@@ -10,9 +10,7 @@ use super::{
     errors,
 };
 use crate::{
-    api::etcd::{
-        ETCD_VERSION, InvalidRequest, WALL_MS, corruption_alarm, not_done, signed, space_alarm,
-    },
+    api::etcd::{EMPTY_HASH, InvalidRequest, not_done, signed},
     cluster::AdminCommand,
     env::task::Semaphore,
     gateway::RequestContext,
@@ -44,6 +42,14 @@ impl MaintenanceService {
             frontend,
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
             format: BackupFormat::default(),
+        }
+    }
+
+    /// Returns the checksum of the keys as clients get it. etcd's is never absent.
+    fn shown_hash(&self, hash: u32) -> u32 {
+        match hash {
+            0 if self.frontend.answers_as_etcd => EMPTY_HASH,
+            _ => hash,
         }
     }
 
@@ -152,36 +158,7 @@ impl Maintenance for MaintenanceService {
         request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
         self.frontend.admit("Maintenance/Status", &request).await?;
-        let status = self.frontend.gateway.status();
-        let header = self.frontend.local_header().encode();
-        let mut response = StatusResponse {
-            header,
-            version: ETCD_VERSION.to_owned(),
-            server_version: env!("CARGO_PKG_VERSION").to_owned(),
-            errors: status.failure.into_iter().collect(),
-            ..StatusResponse::default()
-        };
-        if let Some(shard) = status.shards.first() {
-            let bytes = signed(status.shards.iter().map(|shard| shard.lsm.bytes()).sum());
-            (response.db_size, response.db_size_in_use) = (bytes, bytes);
-            response.leader = shard.raft.leader.map_or(0, |leader| leader.0);
-            response.raft_term = shard.raft.term;
-            response.raft_index = shard.raft.commit;
-            response.raft_applied_index = shard.raft.applied;
-            let membership = &shard.roster.membership;
-            response.is_learner = membership.learners.contains_key(&status.node);
-            let alarms = shard.space_alarms().into_iter().map(space_alarm);
-            response.errors.extend(alarms);
-        }
-        let corrupt = self.frontend.gateway.corruption_alarms().into_iter();
-        response.errors.extend(corrupt.map(corruption_alarm));
-        if response.leader == 0 {
-            response.errors.push("etcdserver: no leader".to_owned());
-        }
-        let mut response = Response::new(response);
-        let wall_ms = self.frontend.gateway.wall_ms();
-        response.metadata_mut().insert(WALL_MS, wall_ms.into());
-        Ok(response)
+        Ok(self.frontend.status())
     }
 
     async fn defragment(
@@ -222,7 +199,7 @@ impl Maintenance for MaintenanceService {
         let (hash, ..) = hashed.map_err(errors::of_request)?;
         Ok(Response::new(HashResponse {
             header: self.frontend.local_header().encode(),
-            hash,
+            hash: self.shown_hash(hash),
         }))
     }
 
@@ -236,7 +213,7 @@ impl Maintenance for MaintenanceService {
         let (hash, revision, compacted) = hashed.map_err(errors::of_request)?;
         Ok(Response::new(HashKvResponse {
             header: self.frontend.local_header().encode(),
-            hash,
+            hash: self.shown_hash(hash),
             compact_revision: compact_revision(compacted),
             hash_revision: signed(revision),
         }))

@@ -26,6 +26,7 @@ use crate::{
         etcd::{self, WatchRange},
     },
     env::task::{Receiver, Sender, select, sleep, watch, yield_now},
+    gateway::Presence,
     gateway::{
         GatewayError,
         admission::{AdmittedRequest, Charge},
@@ -62,6 +63,7 @@ pub struct WatchSession {
     /// `None` unless a client has opened the stream.
     admitted: Option<StreamAdmission>,
     stopping: watch::Receiver<bool>,
+    _presence: Presence,
 }
 
 /// A watch of a stream.
@@ -73,6 +75,7 @@ struct Watch {
     /// True if events were sent since the last progress.
     is_active: bool,
     _memory: Option<Charge>,
+    _presence: Presence,
 }
 
 /// The end of a stream: the client has gone, or was told the reason.
@@ -101,6 +104,7 @@ impl WatchSession {
             cursors = cursors.with_admission(move |read| admitted.catch_up(read));
         }
         Ok(WatchSession {
+            _presence: frontend.gateway.activity().watch_streams.enter(),
             cursors,
             admitted,
             frontend,
@@ -246,6 +250,7 @@ impl WatchSession {
             has_progress: create.progress_notify,
             is_active: false,
             _memory: memory,
+            _presence: self.frontend.gateway.activity().watches.enter(),
         };
         self.send(WatchResponse {
             watch_id: id,
@@ -405,6 +410,10 @@ impl WatchSession {
 
     async fn send(&self, response: WatchResponse) -> Step {
         self.admitted.as_ref().inspect(|it| it.queue(&response));
+        self.frontend
+            .gateway
+            .activity()
+            .add_events(response.events.len());
         let sent = self.responses.send(Ok(response)).await;
         sent.map_err(|_| StreamEnded)
     }

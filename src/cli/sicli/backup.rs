@@ -1,5 +1,6 @@
 //! `sicli backup`: saves, lists, verifies and restores backups.
 
+mod convert;
 mod survivors;
 mod verify;
 
@@ -17,7 +18,7 @@ use super::{
     restore::{self, RestoreArgs},
 };
 use crate::{
-    api::etcd::signed,
+    api::etcd::{EMPTY_HASH, signed},
     backups::{
         BackupCatalog, BackupError, BackupManifest, BackupReader, BackupStore, BackupWriter,
         CompleteBackup, DefaultBackup, OWN_FORMAT, RestorePoint, SentSnapshot, UnconfirmedBackup,
@@ -52,6 +53,8 @@ pub(super) enum BackupCommand {
     List(PlaceArgs),
     /// Read a backup back and check all of it
     Verify(BackupArgs),
+    /// Write a backup as a snapshot file that etcd's tools restore
+    Convert(convert::ConvertArgs),
     /// Bootstrap a cluster with a backup: writes the data directory of this node
     ///
     /// To be repeated on every initial member, with the same backup and the flags of `sisyphus serve`, before the first
@@ -132,6 +135,7 @@ pub(super) async fn run(
         },
         BackupCommand::List(args) => list(&args, output).await,
         BackupCommand::Verify(args) => verify::run(&args, output).await,
+        BackupCommand::Convert(args) => Box::pin(convert::run(&args, output)).await,
         BackupCommand::Restore(args) => Box::pin(restore::run(*args, output)).await,
     }
 }
@@ -254,7 +258,12 @@ async fn key_hash(endpoints: &mut Endpoints<'_>, revision: Revision) -> Option<u
             MaintenanceClient::new(channel).hash_kv(request).await
         });
         if let Ok(Ok(response)) = timeout(HASH_TIMEOUT, hashed).await {
-            return Some(response.hash);
+            // A node with etcd's settings does not report 0.
+            return Some(
+                Some(response.hash)
+                    .filter(|hash| *hash != EMPTY_HASH)
+                    .unwrap_or(0),
+            );
         }
     }
     None

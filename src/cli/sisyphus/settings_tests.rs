@@ -41,6 +41,7 @@ const FILE: &str = "node = 1
     listen_metrics_urls = ['http://a:6']
     host_whitelist = ['a']
     max_txn_ops = 7
+    max_learners = 2
     quota_bytes = 8
     compaction_interval_ms = 9
     json_api = false

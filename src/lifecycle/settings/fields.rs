@@ -158,7 +158,7 @@ pub const FIELDS: &[(&str, &[SettingField])] = &[
             .flag("backup-keep", "NUMBER", "SISYPHUS_BACKUP_KEEP"),
         field("backup.archive_log", Boolean, "Archive all changes between two backups as well, so that every point in time can be restored [default: true]")
             .flag("backup-archive-log", "BOOL", "SISYPHUS_BACKUP_ARCHIVE_LOG"),
-        field("snapshot.format", Choice(&["sisyphus", "etcd"]), "Format of the file that `etcdctl snapshot save` receives; etcd's tools restore only `etcd` [default: sisyphus]")
+        field("snapshot.format", Choice(&["auto", "sisyphus", "etcd"]), "Format of the file that `etcdctl snapshot save` receives; etcd's tools restore only `etcd`, which `auto` chooses after an import from etcd [default: auto]")
             .flag("snapshot-format", "FORMAT", "SISYPHUS_SNAPSHOT_FORMAT"),
     ]),
     ("Fields for etcd's settings", &[
@@ -168,6 +168,7 @@ pub const FIELDS: &[(&str, &[SettingField])] = &[
         field("startup.listen_metrics_urls", List, "URLs to listen on for probes and metrics, instead of `listen.metrics`"),
         field("startup.host_whitelist", List, "Host names that HTTP requests without TLS may have [default: all]"),
         field("startup.max_txn_ops", Number, "Maximum number of conditions, and of operations in each branch, of a transaction [default: 128]"),
+        field("startup.max_learners", Number, "Maximum number of members that are added as learners [default: none]"),
         field("startup.quota_bytes", Number, "Size of the store above which the health report warns; nothing is refused [default: none]"),
         field("startup.compaction_interval_ms", Number, "Milliseconds before the first automatic compaction, and between two [default: by `history`]"),
         field("security.auto_tls", Switch, "Generate a self-signed certificate into the files for clients, and verify no certificate on that port, as etcd's --auto-tls"),

@@ -29,6 +29,7 @@ pub use self::{
     fields::{FIELDS, SettingField, SettingFlag},
     resp::RespOptions,
     security::SecurityOptions,
+    snapshot::SnapshotFormat,
     startup::{InitialCluster, ListenAddress, StartupOptions},
     typed::ValueForm,
 };

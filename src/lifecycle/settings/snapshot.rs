@@ -14,8 +14,10 @@ pub struct SnapshotOptions {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SnapshotFormat {
-    /// The stream that nodes send each other.
+    /// That of etcd if the cluster was imported from one, and otherwise our own.
     #[default]
+    Auto,
+    /// The stream that nodes send each other.
     Sisyphus,
     /// A bbolt database, which etcd's tools verify and restore.
     Etcd,

@@ -36,6 +36,8 @@ pub struct StartupOptions {
     pub host_whitelist: Vec<String>,
     /// The maximum number of conditions, and of operations in each branch, of a transaction, if it is not 128.
     pub max_txn_ops: Option<NonZero<usize>>,
+    /// The maximum number of members that are added as learners.
+    pub max_learners: Option<NonZero<usize>>,
     /// The time between two automatic compactions in milliseconds, if it does not follow from `history`.
     pub compaction_interval_ms: Option<NonZero<u64>>,
     /// The number of shards that a cluster with one is split into.
@@ -93,8 +95,12 @@ impl StartupOptions {
             let remedy = format!("use one line of at most {ZONE_BYTES_MAX} bytes");
             return Err(ConfigError::new("startup.zone", zone, problem, &remedy));
         }
+        let is_joining = self
+            .initial_cluster
+            .as_ref()
+            .is_some_and(|it| it.is_existing);
         let (problem, remedy) = match self.shards.unwrap_or(1) {
-            1 if config.members.len() > UNSHARDED_MEMBERS_MAX => {
+            1 if config.members.len() > UNSHARDED_MEMBERS_MAX && !is_joining => {
                 let remedy =
                     format!("list 1 to {UNSHARDED_MEMBERS_MAX} members, or set `--shards`");
                 let problem = "is too many members for one shard";

@@ -96,7 +96,7 @@ impl Machine {
         let machine = Machine {
             storage: MachineStorage::new(db, &state),
             rules: VersionRules::new(bounds, state.version),
-            writer: KeyWriter::new(),
+            writer: KeyWriter::new(memory.resources().changes.clone()),
             receiver: SnapshotReceiver::default(),
             lessor: Lessor::new(&state.leases),
             publisher,

@@ -1,8 +1,11 @@
 //! The versions that a transaction writes into the storage engine.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use super::{
+    change_counts::ChangeCounts,
     cursor::{Change, TxnOverlay},
     deletions::PlannedWrites,
     latest_keys::LatestKeys,
@@ -46,12 +49,14 @@ pub(crate) struct KeyWriter {
     pub source: ValueSource,
     /// The size of the entries since the last revision.
     pub entry_bytes: usize,
+    counts: Arc<ChangeCounts>,
 }
 
 impl KeyWriter {
     /// Creates a writer that knows no keys.
-    pub fn new() -> Self {
+    pub fn new(counts: Arc<ChangeCounts>) -> Self {
         KeyWriter {
+            counts,
             latest: LatestKeys::new(),
             unyielded: 0,
             source: ValueSource::Transient,
@@ -121,6 +126,7 @@ impl KeyWriter {
         if !writes.sliced.is_empty() {
             spans = Box::pin(sliced_deletions::write(db, &writes, revision)).await?;
         }
+        self.counts.add(&writes.changes, writes.count());
         let changes = writes.changes;
         self.unyielded += changes.len();
         self.show(state, publisher, &changes, &spans, revision);
@@ -152,6 +158,7 @@ impl KeyWriter {
                 put_change(db, key, change, revision, self.source);
                 put_place(db, key, change, revision);
             }
+            self.counts.add(changes, changes.len() as u64);
             self.show(state, publisher, changes, &[], revision);
         }
     }

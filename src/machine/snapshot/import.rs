@@ -22,7 +22,7 @@ use crate::{
     },
     lsm::{Db, ValuePart},
     raft::{Base, Membership},
-    state::FIRST_REVISION,
+    state::{FIRST_REVISION, origin::Origin},
     types::{LogPosition, Revision},
 };
 
@@ -165,6 +165,7 @@ impl StateImport {
         state.revision = self.last.0.max(self.compacted);
         state.compacted = self.compacted;
         state.version = VERSION;
+        state.origin = Origin::ETCD;
         // An earlier release makes leases of the same file, and so another state.
         let outcome: &[u8] = if state.leases.has_deadlines() {
             b"deadlines"

@@ -6,7 +6,8 @@
 //! that the lost cluster can have reached:
 //!
 //! * A request that a client repeats is applied if its first attempt is lost, because its session began before.
-//! * A node with the old log loses every election.
+//! * A node with the old log loses every election. The first one leaps to a term that follows from the clock (`raft/leap.rs`), which is
+//!   also above those of earlier restores. Clients such as Patroni reject a term that falls.
 //! * Revisions never go backwards. Those in between count as compacted, so that a client which continues a watch there is
 //!   told to read its keys again. `origin` explains how the first leader chooses the revision.
 //!
@@ -20,7 +21,7 @@
 use std::sync::Arc;
 
 use crate::{
-    ChangeEvent, Install, Machine, MachineError, Members, ShardPlacement, ShardSeeds,
+    ChangeEvent, Install, Machine, MachineError, Members, ShardPlacement, ShardSeeds, Snapshot,
     config::Limits,
     env::Disk,
     kv::{
@@ -35,7 +36,7 @@ use crate::{
     types::{LogPosition, NodeId, Revision, ShardId},
 };
 
-/// The number of terms and log entries by which the new log is ahead.
+/// The number of log entries by which the new log is ahead, and its lowest term.
 const AHEAD: u64 = 1_000_000_000;
 
 /// The highest number that clients can represent.
@@ -162,6 +163,12 @@ impl RestoredState {
         }
     }
 
+    /// Returns the state as a snapshot. The founder must not have shards.
+    #[doc(hidden)]
+    pub fn snapshot(&self) -> Snapshot {
+        self.machine.snapshot()
+    }
+
     /// The last revision.
     pub fn revision(&self) -> Revision {
         self.machine.revision().min(self.machine.last_stored)
@@ -267,7 +274,8 @@ impl RestoredState {
         };
         let applied = machine.applied();
         let at = LogPosition {
-            term: later(applied.term, AHEAD)?,
+            // Not ahead of the clock, to which the first election leaps.
+            term: later(applied.term.max(AHEAD), 1)?,
             index: later(applied.index, AHEAD)?,
         };
         let revision = later(restored, revisions_ahead.unwrap_or(0))?;

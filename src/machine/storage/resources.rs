@@ -1,7 +1,10 @@
 //! The resources that the state machines of a node share.
 
+use std::sync::Arc;
+
 use crate::{
-    Reader, config::Limits, kv::scan_turns::ScanTurns, lsm::SharedResources, sharding::ShardRole,
+    ChangeCounts, Reader, config::Limits, kv::scan_turns::ScanTurns, lsm::SharedResources,
+    sharding::ShardRole,
 };
 
 /// The memory for recent changes is this part of that for messages.
@@ -16,6 +19,7 @@ const CACHES: usize = 4;
 pub struct MachineResources {
     pub(crate) engine: SharedResources,
     pub(crate) turns: ScanTurns,
+    pub(crate) changes: Arc<ChangeCounts>,
 }
 
 /// The part of the shared memory that one machine has for its recent changes and its caches.
@@ -32,6 +36,11 @@ impl MachineResources {
     /// Returns the number of open state machines, or 1 if there is none.
     pub fn machines(&self) -> usize {
         self.engine.databases()
+    }
+
+    /// Returns the changes that all machines have applied.
+    pub fn changes(&self) -> &ChangeCounts {
+        &self.changes
     }
 
     /// Shrinks the cache of blocks, or restores its size.

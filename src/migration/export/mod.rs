@@ -9,6 +9,7 @@
 //! The database has no members, no log position and no version of its storage, which a restore or the first start adds. So etcd
 //! 3.4 and all later releases read it. Alarms belong to members, and are left out as well.
 
+mod file;
 mod scratch;
 mod sort;
 
@@ -16,8 +17,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-pub use self::scratch::ScratchSpace;
 use self::sort::{MergedRecords, RecordSorter, SortedRuns};
+pub use self::{file::export_to_file, scratch::ScratchSpace};
 use super::{
     bbolt::{BboltShape, BboltWriter},
     records::{self, RecordKey},

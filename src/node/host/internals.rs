@@ -8,7 +8,7 @@ use std::{
 use crate::{
     cluster::{ClusterOrigin, Members, Reason},
     env::{Disk, DiskResult},
-    machine::{CommandTag, MachineResources, Reader, ShardPhase, ShardSet, SlotMap},
+    machine::{ChangeCounts, CommandTag, MachineResources, Reader, ShardPhase, ShardSet, SlotMap},
     node::{
         Node, RequestError, Sharding, Status,
         data_dir::{removal, repair_marks},
@@ -112,6 +112,11 @@ impl Node {
         let events_bytes = MachineResources::caches_bytes_max(limits) as u64;
         let log_bytes = log_truncation::full_bytes(limits);
         memtable_bytes + cache_bytes + log_bytes + events_bytes
+    }
+
+    /// Returns the changes that the state machines on this node have applied.
+    pub fn change_counts(&self) -> &ChangeCounts {
+        self.inner.node.machines.changes()
     }
 
     /// Returns the number of state machines on this node.

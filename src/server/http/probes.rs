@@ -41,6 +41,7 @@ pub(super) async fn health(State(app): State<App>, uri: Uri) -> HttpResult {
             .query(query, Consistency::Linearizable, &context);
         read.await.err().map(|error| format!("QGET ERROR:{error}"))
     };
+    app.metrics.count_health_check(problem.is_none());
     let (code, health) = match problem {
         None => (StatusCode::OK, "true"),
         Some(_) => (StatusCode::SERVICE_UNAVAILABLE, "false"),

@@ -57,6 +57,11 @@ pub const METHODS: &[(&str, &str, &str)] = &[
         "etcdserverpb.Maintenance",
         "Defragment",
     ),
+    (
+        "maintenance/downgrade",
+        "etcdserverpb.Maintenance",
+        "Downgrade",
+    ),
     ("maintenance/hash", "etcdserverpb.Maintenance", "Hash"),
     ("maintenance/hashkv", "etcdserverpb.Maintenance", "HashKV"),
     (

@@ -1,11 +1,11 @@
-//! A wrapper around the disk that times its fsync calls.
+//! A wrapper around the disk that times its fsync calls, and counts the bytes of the log.
 
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use parking_lot::Mutex;
-use prometheus_client::metrics::histogram::Histogram;
+use prometheus_client::metrics::{counter::Counter, histogram::Histogram};
 
 use crate::{
     env::{Clock, Disk, DiskResult, DiskSpace, File},
@@ -72,6 +72,8 @@ pub(super) struct FsyncDurations {
     pub all: Histogram,
     /// The latest ones of the log.
     pub recent: Arc<RecentSyncs>,
+    /// The bytes that were written to the log.
+    pub log_bytes: Counter,
 }
 
 /// A disk whose fsync calls are timed. All other calls are passed on.
@@ -92,10 +94,18 @@ struct FsyncTimer {
     all: Histogram,
     /// `None` for other files than the log.
     recent: Option<Arc<RecentSyncs>>,
+    /// The bytes that were written; `None` for other files than the log.
+    written: Option<Counter>,
     clock: Clock,
 }
 
 impl FsyncTimer {
+    fn count(&self, bytes: &[u8]) {
+        if let Some(written) = &self.written {
+            written.inc_by(bytes.len() as u64);
+        }
+    }
+
     async fn time<T>(&self, sync: impl Future<Output = T>) -> T {
         let began_us = self.clock.now_us();
         let done = sync.await;
@@ -134,6 +144,7 @@ impl MeasuredDisk {
             durations: durations.clone(),
             all: self.durations.all.clone(),
             recent: is_log.then(|| self.durations.recent.clone()),
+            written: is_log.then(|| self.durations.log_bytes.clone()),
             clock: self.clock.clone(),
         }
     }
@@ -187,23 +198,29 @@ impl File for MeasuredFile {
         self.inner.prefetch(offset, length);
     }
     async fn append(&self, bytes: &[u8]) -> DiskResult<u64> {
+        self.timer.count(bytes);
         self.inner.append(bytes).await
     }
     async fn write_at(&self, offset: u64, bytes: &[u8]) -> DiskResult<()> {
+        self.timer.count(bytes);
         self.inner.write_at(offset, bytes).await
     }
     async fn write_synced(&self, offset: u64, bytes: &mut Vec<u8>) -> DiskResult<()> {
+        self.timer.count(bytes);
         self.timer
             .time(self.inner.write_synced(offset, bytes))
             .await
     }
     fn write_now(&self, offset: u64, bytes: &[u8]) -> Option<DiskResult<()>> {
-        self.inner.write_now(offset, bytes)
+        let done = self.inner.write_now(offset, bytes)?;
+        self.timer.count(bytes);
+        Some(done)
     }
     fn write_synced_now(&self, offset: u64, bytes: &[u8]) -> Option<DiskResult<()>> {
         let began_us = self.timer.clock.now_us();
         let done = self.inner.write_synced_now(offset, bytes)?;
         self.timer.observe(began_us);
+        self.timer.count(bytes);
         Some(done)
     }
     async fn truncate(&self, length: u64) -> DiskResult<()> {

@@ -2,15 +2,17 @@
 //!
 //! A metric is exported only if it means the same as in etcd. `docs/monitoring.md` lists the others.
 
-use std::fmt;
+use std::{fmt, sync::atomic::Ordering::Relaxed};
 
 use prometheus_client::{
-    encoding::{DescriptorEncoder, NoLabelSet},
-    metrics::MetricType,
+    encoding::{DescriptorEncoder, EncodeMetric, NoLabelSet},
+    metrics::{MetricType, gauge::ConstGauge},
 };
 
 use super::{encode::encode, network::etcd_id};
 use crate::{
+    api::etcd::ETCD_VERSION,
+    gateway::Gateway,
     node::{FollowerStatus, ShardStatus, Status},
     raft::RoleName,
 };
@@ -23,6 +25,7 @@ pub(super) fn encode(
     encoder: &mut DescriptorEncoder<'_>,
 ) -> fmt::Result {
     server(status, shard, encoder)?;
+    identity(status, shard, encoder)?;
     encode! { encoder;
         /// Leader changes that this process has seen
         counter "etcd_server_leader_changes_seen" = shard.raft.leader_changes;
@@ -65,6 +68,58 @@ fn server(
     encode! { encoder;
         /// Size of the data at which puts are refused: the present size, and the free space without the reserve
         gauge "etcd_server_quota_backend_bytes" = bytes + free_bytes.saturating_sub(status.disk.reserve_bytes);
+    }
+    Ok(())
+}
+
+/// Encodes the versions and the members, whose facts are in the labels.
+fn identity(
+    status: &Status,
+    shard: &ShardStatus,
+    encoder: &mut DescriptorEncoder<'_>,
+) -> fmt::Result {
+    let (cluster_version, _) = ETCD_VERSION.rsplit_once('.').unwrap_or_default();
+    encode! { encoder;
+        /// Version of etcd whose API this server has; the value is always 1
+        gauges "etcd_server_version" = ("server_version", [(ETCD_VERSION, 1)]);
+        /// The same without its last number
+        gauges "etcd_cluster_version" = ("cluster_version", [(cluster_version, 1)]);
+        /// Id of this member; the value is always 1
+        gauges "etcd_server_id" = ("server_id", [(etcd_id(status.node), 1)]);
+    }
+    let help = "Members that this node knows; the value is always 1";
+    let mut metric =
+        encoder.encode_descriptor("etcd_network_known_peers", help, None, MetricType::Gauge)?;
+    for member in shard.roster.members.iter() {
+        let labels = [
+            ("Local", etcd_id(status.node)),
+            ("Remote", etcd_id(member.id)),
+        ];
+        ConstGauge::new(1_u64).encode(metric.encode_family(&labels)?)?;
+    }
+    Ok(())
+}
+
+/// Encodes the changes that a node has applied, and the watches and renewals that it serves.
+pub(super) fn activity(gateway: &Gateway, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+    let (changes, activity) = (gateway.change_counts(), gateway.activity());
+    encode! { encoder;
+        /// Keys that this node has written
+        counter "etcd_mvcc_put" = changes.puts.load(Relaxed);
+        /// Keys that this node has deleted
+        counter "etcd_mvcc_delete" = changes.deletions.load(Relaxed);
+        /// Size of the keys and values that this node has written
+        gauge "etcd_debugging_mvcc_total_put_size_in_bytes" = changes.put_bytes.load(Relaxed);
+        /// Open streams of watches
+        gauge "etcd_debugging_mvcc_watch_stream_total" = activity.watch_streams.count();
+        /// Open watches
+        gauge "etcd_debugging_mvcc_watcher_total" = activity.watches.count();
+        /// Events that were sent to watches
+        counter "etcd_debugging_mvcc_events" = activity.events.load(Relaxed);
+        /// Renewals of leases that this node has confirmed to its clients
+        counter "etcd_debugging_lease_renewed" = activity.renewals.load(Relaxed);
+        /// Revision of the users and roles
+        gauge "etcd_debugging_auth_revision" = gateway.settings().auth.revision();
     }
     Ok(())
 }

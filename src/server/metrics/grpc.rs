@@ -105,7 +105,37 @@ impl GrpcMetrics {
             /// Duration of gRPC calls
             "grpc_server_handling_seconds" = metrics.durations.clone();
         }
+        metrics.register_under_etcd_names(registry);
         metrics
+    }
+
+    /// Registers the counters and durations of single methods once more, under the names that etcd has for them.
+    fn register_under_etcd_names(&self, registry: &mut Registry) {
+        let at = |path| grpc_method(path).expect("etcd has the method");
+        let succeeded = |path| self.methods[at(path)].handled[Code::Ok as usize].clone();
+        let duration = |path| {
+            self.durations
+                .get_or_create(&method_labels(at(path)))
+                .clone()
+        };
+        register! { registry;
+            /// Transactions that this node has answered
+            "etcd_mvcc_txn" = succeeded("/etcdserverpb.KV/Txn");
+            /// Ranges that this node has answered
+            "etcd_mvcc_range" = succeeded("/etcdserverpb.KV/Range");
+            /// Leases that were granted through this node
+            "etcd_debugging_lease_granted" = succeeded("/etcdserverpb.Lease/LeaseGrant");
+            /// Leases that were revoked through this node
+            "etcd_debugging_lease_revoked" = succeeded("/etcdserverpb.Lease/LeaseRevoke");
+            /// Duration of ranges
+            "etcd_server_range_duration_seconds" = duration("/etcdserverpb.KV/Range");
+            /// Duration of checksums of the store
+            "etcd_mvcc_hash_duration_seconds" = duration("/etcdserverpb.Maintenance/Hash");
+            /// Duration of checksums at a revision
+            "etcd_mvcc_hash_rev_duration_seconds" = duration("/etcdserverpb.Maintenance/HashKV");
+            /// Duration of snapshots for clients
+            "etcd_disk_backend_snapshot_duration_seconds" = duration("/etcdserverpb.Maintenance/Snapshot");
+        }
     }
 
     fn handled(&self, at: usize, code: Code, seconds: f64) {

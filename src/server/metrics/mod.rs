@@ -42,7 +42,7 @@ use std::sync::Arc;
 
 use prometheus_client::{
     encoding::text,
-    metrics::{counter::Counter, family::Family, histogram::Histogram},
+    metrics::{counter::Counter, family::Family, gauge::Gauge, histogram::Histogram},
     registry::Registry,
 };
 
@@ -84,6 +84,8 @@ pub struct Metrics {
     http_requests: Family<HttpLabels, Counter>,
     http_duration: Family<HttpDurationLabels, Histogram, fn() -> Histogram>,
     fsync_durations: FsyncDurations,
+    /// The answers of `/health` that were negative, and the positive ones.
+    health_checks: [Gauge; 2],
 }
 
 impl Metrics {
@@ -99,6 +101,7 @@ impl Metrics {
             http_requests: Family::default(),
             http_duration: Family::new_with_constructor(latencies),
             fsync_durations: fsync_durations(&mut registry, &clock),
+            health_checks: Default::default(),
             clock,
             registry: parking_lot::RwLock::default(),
         };
@@ -109,6 +112,10 @@ impl Metrics {
             "sisyphus_request_duration_seconds" = metrics.request_duration.clone();
             /// HTTP requests by method, route and status
             "http_requests" = metrics.http_requests.clone();
+            /// Negative answers of /health
+            "etcd_server_health_failures" = metrics.health_checks[0].clone();
+            /// Positive answers of /health
+            "etcd_server_health_success" = metrics.health_checks[1].clone();
             /// Duration of HTTP requests
             "http_request_duration_seconds" = metrics.http_duration.clone();
         }
@@ -144,6 +151,11 @@ impl Metrics {
         self.registry
             .write()
             .register_collector(Box::new(ClientCollector(limits)));
+    }
+
+    /// Counts an answer of `/health`.
+    pub(crate) fn count_health_check(&self, is_healthy: bool) {
+        self.health_checks[usize::from(is_healthy)].inc();
     }
 
     /// Wraps `disk` so that its fsync calls are timed.
@@ -191,16 +203,19 @@ fn fsync_durations(registry: &mut Registry, clock: &Clock) -> FsyncDurations {
         log: of("log"),
         tables: of("tables"),
         all: latencies(),
+        log_bytes: Counter::default(),
         recent: Arc::new(RecentSyncs::new(clock.clone())),
     };
     former::register_syncs(registry, fsync.all.clone());
     register! { registry;
-        /// Duration of fsync calls for the Raft log
-        "etcd_disk_wal_fsync_duration_seconds" = fsync.log.clone();
-        /// Duration of fsync calls for tables
-        "etcd_disk_backend_commit_duration_seconds" = fsync.tables.clone();
-        /// Duration of fsync calls, by files: those of the log, or tables
-        "sisyphus_fsync_duration_seconds" = durations;
-    }
+            /// Duration of fsync calls for the Raft log
+            "etcd_disk_wal_fsync_duration_seconds" = fsync.log.clone();
+            /// Bytes written to the Raft log
+    "etcd_disk_wal_write_bytes" = fsync.log_bytes.clone();
+    /// Duration of fsync calls for tables
+            "etcd_disk_backend_commit_duration_seconds" = fsync.tables.clone();
+            /// Duration of fsync calls, by files: those of the log, or tables
+            "sisyphus_fsync_duration_seconds" = durations;
+        }
     fsync
 }

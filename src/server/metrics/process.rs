@@ -30,6 +30,10 @@ impl Collector for ProcessCollector {
             gauge "process_open_fds" = usage.open_files;
             /// Files and sockets that the process may open
             gauge "process_max_fds" = usage.open_files_max;
+            /// The open files under etcd's name
+            gauge "os_fd_used" = usage.open_files;
+            /// Their limit under etcd's name
+            gauge "os_fd_limit" = usage.open_files_max;
             /// Memory that the process may use: the limit of its container, or the memory of the machine
             gauge "sisyphus_memory_limit_bytes" = usage.memory_limit_bytes;
         }

@@ -54,6 +54,7 @@ impl Collector for StateCollector {
             /// 1 if this node knows a leader, and knows of no shard without one
             gauge "etcd_server_has_leader" = u64::from(is_led && shard.raft.leader.is_some());
         }
+        etcd::activity(&self.gateway, encoder)?;
         let failed_writes = self.gateway.failed_writes();
         etcd::encode(&status, shard, failed_writes, encoder)
     }

@@ -92,8 +92,11 @@ async fn a_watch_is_in_progress_until_its_client_has_gone() {
         of_watch("grpc_server_handled_total")
     );
     assert_eq!(value(to, &cancelled).await, Some(0.0));
+    wait_for(to, "etcd_debugging_mvcc_watcher_total", 1.0).await;
     drop(watch);
     wait_for(to, &cancelled, 1.0).await;
+    wait_for(to, "etcd_debugging_mvcc_watcher_total", 0.0).await;
+    wait_for(to, "etcd_debugging_mvcc_watch_stream_total", 0.0).await;
 }
 
 #[tokio::test]

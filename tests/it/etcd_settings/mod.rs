@@ -7,6 +7,7 @@
 )]
 
 mod addresses;
+mod answers;
 mod compared;
 mod data_directory;
 mod effects;

@@ -2,7 +2,8 @@
 //!
 //! * `saving`: the file has everything, for etcd and for `sicli`, and costs a node little;
 //! * `restored`: nodes start from the directories that etcd's tools restore, and from no others;
-//! * `kubeadm`: so do nodes with the flags of kubeadm.
+//! * `kubeadm`: so do nodes with the flags of kubeadm;
+//! * `way_back`: a cluster with our own settings returns to etcd.
 
 #![expect(
     clippy::disallowed_methods,
@@ -13,6 +14,7 @@
 mod kubeadm;
 mod restored;
 mod saving;
+mod way_back;
 
 use std::{
     path::{Path, PathBuf},

@@ -2,8 +2,8 @@
 
 use sisyphus::{
     api::grpc::{
-        AuthService, ClusterService, ConcurrencyService, Frontend, KvService, LeaseService,
-        MaintenanceService, WatchService,
+        AuthService, ClusterService, ConcurrencyService, DiscoveryService, Frontend, KvService,
+        LeaseService, MaintenanceService, WatchService,
     },
     cluster::Directory,
     gateway::Gateway,
@@ -36,6 +36,7 @@ pub(crate) struct Services {
     pub kv: KvService,
     pub auth: AuthService,
     pub cluster: ClusterService,
+    pub discovery: DiscoveryService,
     pub maintenance: MaintenanceService,
     watch: WatchService,
     lease: LeaseService,
@@ -58,7 +59,8 @@ impl Services {
             connections,
             kv: KvService::new(frontend.clone()),
             auth: AuthService::new(frontend.clone()),
-            cluster: ClusterService::new(frontend.clone(), directory),
+            cluster: ClusterService::new(frontend.clone(), directory.clone()),
+            discovery: DiscoveryService::new(frontend.clone(), directory),
             maintenance: MaintenanceService::new(frontend.clone()),
             watch: WatchService::new(frontend.clone(), stopping.clone()),
             lease: LeaseService::new(frontend.clone(), stopping.clone()),

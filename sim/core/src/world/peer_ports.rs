@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use async_trait::async_trait;
 use sisyphus::{
     lifecycle::PeerPorts,
-    rpc::proto::etcdserverpb::{MemberListRequest, cluster_server::Cluster},
+    rpc::proto::{etcdserverpb::MemberListRequest, sisyphuspb::discovery_server::Discovery},
     types::{Endpoint, NodeId},
 };
 use tonic::Request;
@@ -50,7 +50,7 @@ impl PeerPorts for PeerPortClient {
         let way = draw(world.seed.get(), PEER_REQUEST.of(node), world.now_us());
         let mut link = world.client_link(self.home, node, way);
         let request = Request::new(MemberListRequest { linearizable });
-        let list = async move { services.cluster.member_list(request).await };
+        let list = async move { services.discovery.members(request).await };
         if link.cross(CallDirection::ToServer).await
             && let Some(response) = world.spawn_request(node, true, list)
             && let Ok(response) = response.await

@@ -27,9 +27,12 @@ use sisyphus::{
     machine::{Command, Request, TEST_VERSION},
     node::{FailureReason, Node, look},
     rng::Rng,
-    rpc::proto::etcdserverpb::{
-        auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
-        maintenance_server::MaintenanceServer,
+    rpc::proto::{
+        etcdserverpb::{
+            auth_server::AuthServer, cluster_server::ClusterServer, kv_server::KvServer,
+            maintenance_server::MaintenanceServer,
+        },
+        sisyphuspb::discovery_server::DiscoveryServer,
     },
     types::{Endpoint, NodeId},
 };
@@ -45,6 +48,7 @@ use super::{
 use crate::{
     api::{CallerConnections, RedisFrontEnd, Services},
     draw::{Stream, draw},
+    plan::Deployment,
     server::{AcceptedStreams, ProcessDirectory, open_streams},
 };
 
@@ -335,7 +339,8 @@ impl Process {
         let redis = (world.plan.has_redis())
             .then(|| RedisFrontEnd::new(gateway, auth.clone(), &self.clock, &self.rng));
         let cluster = gateway.status().cluster;
-        let frontend = Frontend::new(gateway.clone(), auth, cluster, node, &config.limits);
+        let frontend = Frontend::new(gateway.clone(), auth, cluster, node, &config.limits)
+            .with_etcd_answers(world.plan.deployment == Deployment::EtcdFlags);
         let weak = Arc::downgrade(world);
         let is_healed = move || weak.upgrade().is_none_or(|world| world.is_healed());
         let connections = CallerConnections::new(gateway, self.rng.fork("memory"), is_healed);
@@ -360,6 +365,7 @@ impl Process {
                 .add_service(AuthServer::new(services.auth.clone()))
                 .add_service(MaintenanceServer::new(services.maintenance.clone()))
                 .add_service(ClusterServer::new(services.cluster.clone()))
+                .add_service(DiscoveryServer::new(services.discovery.clone()))
                 .serve(address)
         };
         port.spawn(async move {

@@ -244,20 +244,12 @@ fn partition<T>(checks: impl Iterator<Item = Result<T, AuthError>>) -> (Vec<T>, 
     parts
 }
 
-/// Returns the lists of leases. A user sees those whose keys it may read, each in a state of its own.
+/// Returns the lists of leases. A user gets one only if it may read the keys of every lease, each in a state of its own.
 fn list(check: &ReadCheck<'_>) -> Vec<RightAnswer> {
     let (window, start) = (check.window, check.window.start);
-    let is_listed = |id| matches!(check.response, Some(ApiResponse::LeaseLeases(found)) if found.leases.iter().any(|it| it.id == id));
-    let is_visible = |id: i64| {
-        let sees = |(moment, caller): (StoreMoment<'_>, &Caller)| {
-            moment.lease_keys(caller, id, Access::Read).is_ok()
-        };
-        let mut seen = window.cases(start.caught_up).map(sees);
-        if is_listed(id) {
-            seen.any(|sees| sees)
-        } else {
-            seen.all(|sees| sees)
-        }
+    let reads = |id: i64| {
+        let cases = window.cases(start.caught_up);
+        cases.map(move |(moment, caller)| moment.lease_keys(caller, id, Access::Read).map(drop))
     };
     let logins = window
         .cases(start.fresh)
@@ -269,10 +261,12 @@ fn list(check: &ReadCheck<'_>) -> Vec<RightAnswer> {
         .map(StoreMoment::leases)
         .collect();
     lists.dedup();
+    let ids = lists.iter().flat_map(|leases| leases.keys());
+    expected.extend(partition(ids.flat_map(|id| reads(*id))).1);
+    lists.retain(|leases| leases.keys().all(|id| reads(*id).any(|read| read.is_ok())));
     expected.extend(lists.into_iter().map(|leases| {
         let leases = leases
             .keys()
-            .filter(|id| is_visible(**id))
             .map(|id| pb::LeaseStatus { id: *id })
             .collect();
         Ok(ApiResponse::LeaseLeases(pb::LeaseLeasesResponse {

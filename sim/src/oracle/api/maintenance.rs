@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use sisyphus::{
-    cluster::Roster,
+    cluster::{Member, Roster},
     codec::checksum_append,
     machine::KeyRange,
+    raft::Aim,
     rpc::proto::etcdserverpb as pb,
     types::{NodeId, Revision},
 };
@@ -40,11 +41,27 @@ impl ReadCheck<'_> {
                 .unwrap_or(moment.compacted());
             Ok(ApiResponse::HashKv(pb::HashKvResponse {
                 header: self.header.local(),
-                hash: key_hash(moment, revision),
+                hash: self.shown_hash(moment, revision),
                 compact_revision: if compacted > 1 { compacted as i64 } else { -1 },
                 hash_revision: revision as i64,
             }))
         })
+    }
+
+    /// With etcd's settings, a store without keys has etcd's checksum.
+    pub(super) fn shown_hash(&self, moment: StoreMoment<'_>, revision: Revision) -> u32 {
+        match key_hash(moment, revision) {
+            0 if self.has_etcd_settings => 1_084_519_789,
+            hash => hash,
+        }
+    }
+
+    /// With etcd's settings, a member that its tools have added as a voter is shown as one.
+    fn passes_for_voter(&self, id: NodeId, roster: &Roster) -> bool {
+        let is_joining = |member: &Member| !member.started && !member.name.is_empty();
+        self.has_etcd_settings
+            && roster.membership.learners.get(&id) == Some(&Aim::Vote)
+            && roster.members.get(id).is_some_and(|it| !is_joining(it))
     }
 
     /// The contents of snapshots are checked by restoring them. Here their length must be that of a complete one.
@@ -72,7 +89,8 @@ impl ReadCheck<'_> {
                 name: member.name.clone(),
                 peer_urls: member.peer.iter().map(ToString::to_string).collect(),
                 client_urls: member.client.iter().map(ToString::to_string).collect(),
-                is_learner: !roster.membership.electors().any(|voter| voter == member.id),
+                is_learner: !roster.membership.electors().any(|voter| voter == member.id)
+                    && !self.passes_for_voter(member.id, roster),
                 started: member.started,
             })),
             (None, Some(ApiResponse::MemberList(found))) => found.members.clone(),
@@ -101,8 +119,10 @@ impl ReadCheck<'_> {
             return Vec::new();
         };
         let window = self.window;
-        let is_learner =
-            |roster: &Roster| roster.membership.learners.contains_key(&window.facts.node);
+        let is_learner = |roster: &Roster| {
+            roster.membership.learners.contains_key(&window.facts.node)
+                && !self.passes_for_voter(window.facts.node, roster)
+        };
         // Faults cause further ones.
         let is_checked =
             |error: &str| error.ends_with("no leader") || error.starts_with("memberID:0 ");
@@ -133,6 +153,7 @@ impl ReadCheck<'_> {
                 raft_applied_index: found.raft_applied_index.min(window.reference.applied()),
                 is_learner: self.roster.map_or(found.is_learner, is_learner),
                 errors,
+                db_size: found.db_size.max(1),
                 ..found.clone()
             }))
         });
@@ -182,7 +203,7 @@ impl ReadCheck<'_> {
 }
 
 /// Returns the checksum of all keys at a revision. Backups record it, so its formula never changes.
-pub(super) fn key_hash(moment: StoreMoment<'_>, revision: Revision) -> u32 {
+fn key_hash(moment: StoreMoment<'_>, revision: Revision) -> u32 {
     moment
         .store
         .range(&KeyRange::all(), revision)

@@ -45,7 +45,7 @@ use sisyphus_sim_core::{
         OracleResult, Violation,
         calls::{CallEvent, CallFacts, CallId, LiveLease},
     },
-    plan::{FaultKind, Plan},
+    plan::{Deployment, FaultKind, Plan},
 };
 use tonic::Status;
 
@@ -78,6 +78,8 @@ pub(super) struct ApiOracles {
     is_calm: bool,
     /// True if the plan has an operator who raises an alarm.
     has_alarm_fault: bool,
+    /// True if the nodes have etcd's settings.
+    has_etcd_settings: bool,
 }
 
 /// A call.
@@ -124,6 +126,7 @@ impl ApiOracles {
             locks: Locks::default(),
             retention: RetainedHistory::new(plan),
             is_calm: plan.is_calm() && !plan.small_bounds,
+            has_etcd_settings: plan.deployment == Deployment::EtcdFlags,
             has_alarm_fault: plan.faults.iter().any(|it| it.what == FaultKind::Alarm),
         }
     }

@@ -17,7 +17,6 @@ use tonic::Code;
 
 use super::{
     encoding::{ExpectedError, HeaderBase, RightAnswer},
-    maintenance::key_hash,
     requests::{Translation, natural},
     window::CallWindow,
 };
@@ -33,6 +32,8 @@ pub(super) struct ReadCheck<'a> {
     pub roster: Option<&'a Roster>,
     /// True if nodes may have raised alarms for their disks.
     pub may_be_full: bool,
+    /// True if the nodes have etcd's settings.
+    pub has_etcd_settings: bool,
 }
 
 impl ReadCheck<'_> {
@@ -116,7 +117,7 @@ impl ReadCheck<'_> {
             Hash(_) => self.each(start.caught_up, |moment, _| {
                 Ok(ApiResponse::Hash(pb::HashResponse {
                     header,
-                    hash: key_hash(moment, moment.revision()),
+                    hash: self.shown_hash(moment, moment.revision()),
                 }))
             }),
             HashKv(request) => self.hash(natural(request.revision)),

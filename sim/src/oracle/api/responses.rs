@@ -74,6 +74,7 @@ impl ApiOracles {
             response,
             roster,
             may_be_full: !self.is_calm,
+            has_etcd_settings: self.has_etcd_settings,
         };
         if !defects.is_empty() {
             // The state machine finds some defects itself, after it has checked the caller.

@@ -72,6 +72,8 @@ enum Admitted {
     Everybody,
     /// All callers with a valid token, or none. The keys that they use decide.
     Identified,
+    /// Users, as far as the node knows of any.
+    KnownUsers,
     Users,
     Administrators,
 }
@@ -79,7 +81,8 @@ enum Admitted {
 fn admitted(request: &ApiRequest) -> Admitted {
     use ApiRequest::*;
     match request {
-        MemberList(_) | Status(_) | Authenticate(_) => Admitted::Everybody,
+        Authenticate(_) => Admitted::Everybody,
+        MemberList(_) | Status(_) => Admitted::KnownUsers,
         Range(_) | RangeStream(_) | Put(_) | DeleteRange(_) | Txn(_) | Watch(_) | LeaseGrant(_)
         | LeaseRevoke(_) | LeaseKeepAlive(_) | Lock(_) | Unlock(_) | Campaign(_) | Proclaim(_)
         | Leader(_) | Observe(_) | Resign(_) => Admitted::Identified,
@@ -175,7 +178,9 @@ impl<'a> CallWindow<'a> {
                 {
                     Ok(())
                 }
-                Admitted::Identified | Admitted::Users => moment.users().check_login(caller),
+                Admitted::Identified | Admitted::KnownUsers | Admitted::Users => {
+                    moment.users().check_login(caller)
+                }
                 Admitted::Administrators => moment.users().check_root(caller),
             })
     }
@@ -184,7 +189,8 @@ impl<'a> CallWindow<'a> {
     pub fn may_admit(&self) -> bool {
         let from = match admitted(&self.facts.request) {
             Admitted::Everybody => return true,
-            Admitted::Identified => self.start.local,
+            Admitted::KnownUsers if self.began_empty() => return true,
+            Admitted::Identified | Admitted::KnownUsers => self.start.local,
             Admitted::Users | Admitted::Administrators => self.start.caught_up,
         };
         self.admissions(from).any(|admission| admission.is_ok())

@@ -32,6 +32,9 @@ const TOKEN: &str = "etcd-cluster";
 /// Maximum number of initial members.
 const FOUNDERS_MAX: usize = 7;
 
+/// Maximum number of members of a running cluster.
+const MEMBERS_MAX: usize = 16;
+
 /// The settings that say which member a node is.
 const MEMBER_SETTINGS: [&str; 8] = [
     "advertise-client-urls",
@@ -331,10 +334,20 @@ fn founders(
             remedy,
         )
     };
-    let founders = text.map_or_else(|| Some(alone.clone()), parse_founders).ok_or_else(|| {
-        let remedy = format!("use up to {FOUNDERS_MAX} of NAME=http://HOST:PORT, separated by commas, each URL once");
-        invalid("is invalid", &remedy)
-    })?;
+    let most = if is_existing {
+        MEMBERS_MAX
+    } else {
+        FOUNDERS_MAX
+    };
+    let parse = |text| parse_founders(text, is_existing).filter(|founders| founders.len() <= most);
+    let founders = text
+        .map_or_else(|| Some(alone.clone()), parse)
+        .ok_or_else(|| {
+            let remedy = format!(
+                "use up to {most} of NAME=http://HOST:PORT, separated by commas, each URL once"
+            );
+            invalid("is invalid", &remedy)
+        })?;
     let Some(own) = founders.get(name) else {
         return Err(invalid(
             &format!("lacks this node, {name:?}"),
@@ -362,20 +375,27 @@ fn founders(
     Ok(founders)
 }
 
-/// Parses `NAME=URL,…`, in which a name may be repeated. `None` if it is invalid or too long, or a URL is repeated.
-fn parse_founders(text: &str) -> Option<Founders> {
+/// Parses `NAME=URL,…`, in which a name may be repeated. `None` if it is invalid, or a URL is repeated.
+///
+/// In a cluster that `is_existing`, members that have not started have no name. Each gets one that stands for its place in the list.
+fn parse_founders(text: &str, is_existing: bool) -> Option<Founders> {
     let mut founders = Founders::new();
-    for item in items(text) {
-        let (name, peer) = item.split_once('=').filter(|(name, _)| !name.is_empty())?;
+    for (place, item) in items(text).enumerate() {
+        let (name, peer) = item.split_once('=')?;
+        let name = match name {
+            "" if is_existing => format!("unstarted-{place}"),
+            "" => return None,
+            name => name.to_owned(),
+        };
         let peer = url(peer.trim())?;
         if founders.values().flatten().any(|other| *other == peer) {
             return None;
         }
-        let urls = founders.entry(name.to_owned()).or_default();
+        let urls = founders.entry(name).or_default();
         urls.push(peer);
         urls.sort_by_key(Endpoint::preference);
     }
-    (founders.len() <= FOUNDERS_MAX).then_some(founders)
+    Some(founders)
 }
 
 /// Returns false if two URLs certainly differ. The name of a pod may not resolve before it runs.

@@ -91,7 +91,7 @@ pub(super) const SECTIONS: &[(&str, &[EtcdSetting])] = &[
         setting("initial-cluster-state", Choice(&["new", "existing"]), Translated, "`new` bootstraps a cluster, unless a peer reports that `etcdctl member add` has added this node; `existing` joins as the member that `member add` has added"),
         setting("initial-cluster-token", Text, Translated, "distinguishes clusters with the same initial members"),
         setting("strict-reconfig-check", Switch, Ignored, "a change that would lose the quorum is always refused"),
-        graduated("max-learners", Number, Ignored, "a cluster has up to 16 members, learners included"),
+        graduated("max-learners", Number, To("startup.max_learners"), "the leader refuses to add more learners; without it, only the limit of 16 members applies"),
         graduated("downgrade-check-time", Duration, Ignored, "etcd's downgrade API is not served"),
         setting("discovery", Text, RefusedAtFirstStart, "there is no discovery service; use `--initial-cluster`"),
         setting("discovery-srv", Text, RefusedAtFirstStart, "SRV records are not read; use `--initial-cluster`"),

@@ -1,6 +1,6 @@
 //! Administrative commands on the leader: changes of members and leadership.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, num::NonZero};
 
 use super::departures::Departures;
 use crate::{
@@ -9,11 +9,14 @@ use crate::{
     },
     env::task::watch,
     machine::{Caller, Command, Reader, Request},
-    node::replica::{
-        group::RaftGroup,
-        proposer::{Proposer, RequestStep},
+    node::{
+        NodeOptions,
+        replica::{
+            group::RaftGroup,
+            proposer::{Proposer, RequestStep},
+        },
     },
-    raft::{MembershipChange, MembershipError, PeerState, ReplicaStatus, TransferError},
+    raft::{Aim, MembershipChange, MembershipError, PeerState, ReplicaStatus, TransferError},
     rpc::LeaderResult,
     types::{LogPosition, NodeId},
 };
@@ -39,12 +42,18 @@ pub(in crate::replica) struct Admin {
     version_deadline_us: Option<u64>,
     /// The standby that was last asked to lead, and the time until which it is to vote for that, in microseconds.
     successor: Option<(NodeId, u64)>,
+    /// The maximum number of members that are added as learners.
+    learners_max: usize,
     pub(super) departures: Departures,
 }
 
 impl Admin {
     /// Creates the state of a replica that has proposed nothing.
-    pub(super) fn new(reader: Reader, roster: watch::Receiver<Roster>) -> Self {
+    pub(super) fn new(
+        reader: Reader,
+        roster: watch::Receiver<Roster>,
+        options: &NodeOptions,
+    ) -> Self {
         Admin {
             departures: Departures::new(reader.clone()),
             reader,
@@ -52,6 +61,7 @@ impl Admin {
             listed: LogPosition::default(),
             version_deadline_us: None,
             successor: None,
+            learners_max: options.learners_max.map_or(usize::MAX, NonZero::get),
         }
     }
 
@@ -135,6 +145,16 @@ impl Admin {
             membership: group.raft.membership().clone(),
             ..self.roster.borrow().clone()
         };
+        let learners = roster.membership.true_learners();
+        let learners = learners.filter(|(_, aim)| *aim == Aim::Stay).count();
+        if matches!(command, AdminCommand::Add { learner: true, .. })
+            && learners >= self.learners_max
+        {
+            return rejected(
+                AdminErrorKind::Impossible,
+                "too many learner members in cluster",
+            );
+        }
         let view = leader_view(&status, &roster, proposer.cluster_version());
         let planned = plan(command, &view);
         let changes = planned.iter().flat_map(|plan| &plan.changes);

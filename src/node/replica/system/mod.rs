@@ -57,7 +57,7 @@ impl SystemDuties {
         node: &NodeResources,
     ) -> Self {
         SystemDuties {
-            admin: Admin::new(machine.reader(), roster.clone()),
+            admin: Admin::new(machine.reader(), roster.clone(), &node.options),
             timers: LeaseTimers::new(machine.take_lease_changes()),
             lease_requests: LeaseRequests::default(),
             upkeep: Upkeep::new(machine.reader(), roster, node),

@@ -14,7 +14,11 @@ use super::{Place, Process, Site, wait_for, wait_for_text};
 use crate::support::needs;
 
 /// The honoured settings without an experiment, each with the reason.
-const WITHOUT_EXPERIMENT: [(&str, &str); 4] = [
+const WITHOUT_EXPERIMENT: [(&str, &str); 5] = [
+    (
+        "max-learners",
+        "`answers` has it, since the installed etcd may lack the flag",
+    ),
     (
         "quota-backend-bytes",
         "etcd refuses writes above it, and this server only warns",
