@@ -22,7 +22,8 @@ const FILES: [&str; 9] = [
 ];
 
 /// The fields of `StatusResponse` that came after release 0.4. Programs build its types from literals and implement its services,
-/// so later additions are only in the descriptors. `src/admin/etcd_additions.rs` serves them.
+/// so later additions are only in the descriptors. `src/admin/etcd_additions.rs` serves them. They must be the last ones in their
+/// message, service and file, because comments are found by position.
 const LATER_STATUS_FIELDS: [&str; 3] = ["storageVersion", "dbSizeQuota", "downgradeInfo"];
 
 /// The method that came after release 0.4, and the beginning of the names of its messages.

@@ -30,6 +30,11 @@ mod lsm {
     pub(crate) use super::key_version;
 }
 
+/// The module from which the skip list takes its bounds.
+mod env {
+    pub use sisyphus_env::rare;
+}
+
 /// The module from which the skip list takes its random numbers.
 mod rng {
     pub use sisyphus_base::rng::Rng;

@@ -58,20 +58,17 @@ impl HealthService {
                 _ = self.stopping.wait_for(|stopping| *stopping) => true,
                 () = clock.sleep(POLL_INTERVAL) => false,
             };
-            if self.latest.receiver_count() > 0 {
-                self.judge().await;
-            }
+            self.judge().await;
         }
     }
 
-    /// Returns the present status, and tells the watches if it has changed.
+    /// Returns the present status, and tells the watches.
     async fn judge(&self) -> ServingStatus {
         let status = match is_serving(&self.gateway).await && !*self.stopping.borrow() {
             true => ServingStatus::Serving,
             false => ServingStatus::NotServing,
         };
-        self.latest
-            .send_if_modified(|latest| std::mem::replace(latest, status) != status);
+        self.latest.send_replace(status);
         status
     }
 }
@@ -94,12 +91,10 @@ impl Health for HealthService {
     ) -> Result<Response<Self::WatchStream>, Status> {
         check_name(request.get_ref())?;
         self.judge().await;
-        let mut latest = self.latest.subscribe();
-        latest.mark_changed();
-        let changes = futures_util::stream::unfold(latest, async |mut latest| {
-            latest.changed().await.ok()?;
-            let status = *latest.borrow_and_update();
-            Some((Ok(encode(status)), latest))
+        let start = (self.latest.subscribe(), None);
+        let changes = futures_util::stream::unfold(start, async |(mut latest, sent)| {
+            let status = *latest.wait_for(|status| Some(*status) != sent).await.ok()?;
+            Some((Ok(encode(status)), (latest, Some(status))))
         });
         Ok(Response::new(changes.boxed()))
     }

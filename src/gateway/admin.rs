@@ -94,13 +94,14 @@ impl Gateway {
         context: &RequestContext,
     ) -> Result<Roster, RequestError> {
         // A leader that transfers leadership may be deposed before it can reply.
+        let is_wanted = |to: Option<NodeId>, leader| match to {
+            Some(to) => leader == to,
+            None => former_leader.is_some_and(|former| leader != former),
+        };
         if let AdminCommand::Lead(to) = *command
-            && let is_other = |it| {
-                former_leader.is_some_and(|former| former != it)
-                    && self
-                        .is_led_by(|it| to.map_or(is_other(it), |to| to == it), context)
-                        .await
-            }
+            && self
+                .is_led_by(|leader| is_wanted(to, leader), context)
+                .await
         {
             return self.members_as_of(LogPosition::default(), context).await;
         }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use sisyphus::{
-    machine::{Access, AuthError, Caller},
+    machine::{Access, AuthError},
     rpc::proto::etcdserverpb as pb,
     types::Index,
 };

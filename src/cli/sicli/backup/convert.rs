@@ -59,7 +59,8 @@ pub(super) async fn run(args: &ConvertArgs, output: &Output) -> CommandResult {
     let scratch = ScratchSpace::new(disk, 0);
     let written = export_to_file(state.snapshot(), &scratch, file.as_ref()).await;
     let bytes = written.map_err(|it| unusable(&it))?;
-    let result = tempfile::TempPath::from_path(work.path().join(RESULT));
+    let result = tempfile::TempPath::try_from_path(work.path().join(RESULT));
+    let result = result.map_err(|it| unusable(&it))?;
     result
         .persist_noclobber(target)
         .map_err(|it| unusable(&it))?;
