@@ -160,14 +160,18 @@ impl World {
             .all(|voters| 2 * voters.intersection(&whole).count() > voters.len())
     }
 
-    /// Returns true if all members run, and each group has a voter whose state is intact. Damaged logs are then no obstacle.
+    /// Returns true if all members run, and each group has a voter whose state is intact, and which the most recent log continues.
+    /// Damaged logs are then no obstacle.
     fn do_all_run(&self) -> bool {
         let statuses = self.statuses();
         let has_state = |shard| {
             let voters = self.group(shard, |it| it.membership.voters.clone());
-            replicas(&statuses).any(|(node, it)| {
-                it.shard == shard && voters.contains(&node) && it.damage.is_none()
-            })
+            let group = || {
+                replicas(&statuses).filter(|(node, it)| it.shard == shard && voters.contains(node))
+            };
+            let latest = group().map(|(_, it)| it.raft).max_by_key(|it| it.last);
+            let first = latest.map_or(0, |it| it.first);
+            group().any(|(_, it)| it.damage.is_none() && it.raft.last.index + 1 >= first)
         };
         statuses.len() == self.node_ids().len()
             && statuses.iter().all(|it| it.failure.is_none())
