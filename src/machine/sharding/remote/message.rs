@@ -149,7 +149,7 @@ pub struct ReplicaState {
     pub revision: Revision,
     /// True if it knows a leader.
     pub has_leader: bool,
-    /// False if it has lost entries.
+    /// False if it has lost entries, or if its log has taken its vote.
     pub may_vote: bool,
 }
 

@@ -163,11 +163,12 @@ impl Sharding {
         let raft = replica.board.read();
         let is_damaged = raft.lacks_state || replica.damage.borrow().is_some();
         let is_intact = raft.applied > 0 && !is_damaged && !self.node.findings.disputed.has(shard);
+        let is_voter = (replica.pending_roster.borrow().membership).is_voter(self.node.config.node);
         is_intact.then(|| ReplicaState {
             last: raft.last,
             revision: replica.reader.revision(),
             has_leader: raft.leader.is_some(),
-            may_vote: !raft.recovering,
+            may_vote: is_voter && !raft.recovering,
         })
     }
 }
