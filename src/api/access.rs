@@ -21,7 +21,7 @@ pub enum Need {
     Keys,
     /// As for `Keys`, but for each message of a stream. The stream itself is not refused, as in etcd.
     Messages,
-    /// All users, as far as the node knows them. It answers also while it has no leader.
+    /// All users. A node that has found no leader since its start judges by those that it knows, so that it can be inspected.
     KnownLogin,
     /// All users.
     Login,
@@ -208,6 +208,13 @@ impl Need {
         gateway: &Gateway,
         context: &RequestContext,
     ) -> Result<(), RequestError> {
+        if self == Need::KnownLogin
+            && !gateway.has_caught_up()
+            && gateway.await_leader(context).await
+        {
+            // A node that cannot catch up is to be inspected too.
+            let _ = Box::pin(gateway.recent_settings(context)).await;
+        }
         let settings = match self.is_decided_here() {
             true => gateway.recent_settings(context).await?,
             false => gateway.settings(),

@@ -226,14 +226,8 @@ impl Cluster for ClusterService {
         request: Request<MemberListRequest>,
     ) -> Result<Response<MemberListResponse>, Status> {
         let context = self.frontend.admit("Cluster/MemberList", &request).await?;
-        let is_linearizable = request.get_ref().linearizable;
-        let list = self.list(is_linearizable, &context).await?;
-        if is_linearizable {
-            // A node that has just started may have learned of users meanwhile.
-            let checked = self.frontend.gateway.check_user(&context);
-            checked.map_err(errors::of_request)?;
-        }
-        Ok(Response::new(list))
+        let list = self.list(request.get_ref().linearizable, &context).await;
+        list.map(Response::new)
     }
 }
 

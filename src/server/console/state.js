@@ -31,7 +31,7 @@ const clusterName = () => cluster.nodes.find((node) => node.counters)?.counters.
 async function refresh() {
   const before = new Map(cluster.nodes.map((node) => [node.id, node]));
   try {
-    const response = await send("/v3/cluster/member/list", { method: "POST", body: "{}" });
+    const response = await send("/v3/discovery/members", { method: "POST", body: "{}" });
     const { header, members = [] } = await response.json();
     cluster.own = header.member_id;
     const nodes = Promise.all(members.map((member) => inspect(member, before.get(member.ID))));

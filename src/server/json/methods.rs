@@ -110,6 +110,8 @@ pub const METHODS: &[(&str, &str, &str)] = &[
     ("election/leader", "v3electionpb.Election", "Leader"),
     ("election/observe", "v3electionpb.Election", "Observe"),
     ("election/resign", "v3electionpb.Election", "Resign"),
+    // For the console, before a login. etcd lacks it.
+    ("discovery/members", "sisyphuspb.Discovery", "Members"),
 ];
 
 /// Returns the position in [`METHODS`] of the method with this path; `None` if etcd has none.

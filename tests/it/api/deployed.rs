@@ -25,13 +25,14 @@ const SUPPORT: &str = include_str!("../../../docs/support.md");
 const RUNBOOKS: &str = include_str!("../../../docs/runbooks.md");
 
 /// Prefixes of the metrics' names.
-const PREFIXES: [&str; 7] = [
+const PREFIXES: [&str; 8] = [
     "sisyphus_",
     "raft_",
     "kv_",
     "http_",
     "etcd_",
     "grpc_",
+    "os_",
     "process_",
 ];
 

@@ -329,11 +329,10 @@ fn the_secret_guards_the_list_for_a_joining_node_which_needs_no_user() {
             .logged("the cluster secrets differ");
     }
     let _second = site.start(&format!("{line} --cluster-secret-file right"));
-    listed(
-        &site,
-        &a.client,
-        &format!("started, b, http://{}, http://{}, false", b.peer, b.client),
-    );
+    let expected = format!("started, b, http://{}, http://{}, false", b.peer, b.client);
+    wait_for_text("the members", &expected, || {
+        site.etcdctl(&a.client, "--user root:pass member list")
+    });
 }
 
 #[test]

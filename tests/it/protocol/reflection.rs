@@ -70,6 +70,7 @@ async fn both_versions_describe_the_services_of_the_port_to_everybody() {
             "grpc.reflection.v1alpha.ServerReflection",
             "sisyphus.repair.Repair",
             "sisyphus.shards.Shards",
+            "sisyphuspb.Discovery",
             "v3electionpb.Election",
             "v3lockpb.Lock",
         ];

@@ -12,7 +12,19 @@ use super::{ClientMemory, OperationDraws, users::SETUP_STEPS};
 use crate::plan::{ClientRole, Plan};
 
 /// The methods, fields and values that are not generated, with the reasons.
-const EXCUSED: [(&str, &str); 3] = [
+const EXCUSED: [(&str, &str); 6] = [
+    (
+        "etcdserverpb.DowngradeRequest.",
+        "the method is refused before it is read",
+    ),
+    (
+        "etcdserverpb.Maintenance.Downgrade",
+        "it is refused beside the sockets",
+    ),
+    (
+        "sisyphuspb.Discovery.",
+        "joining nodes and the simulated clients call it",
+    ),
     (
         "sisyphus.peer.",
         "peers exchange frames over the simulated network, not over this service",
