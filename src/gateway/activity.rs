@@ -10,7 +10,7 @@ use crate::machine::ChangeCounts;
 
 /// The counters, since the start of the node.
 #[derive(Debug, Default)]
-pub struct Activity {
+pub struct ClientActivity {
     /// The open streams of watches.
     pub watch_streams: Population,
     /// Their watches.
@@ -45,7 +45,7 @@ impl Population {
     }
 }
 
-impl Activity {
+impl ClientActivity {
     /// Counts events that are being sent.
     pub fn add_events(&self, count: usize) {
         self.events.fetch_add(count as u64, Relaxed);
@@ -55,7 +55,7 @@ impl Activity {
 #[doc(hidden)]
 impl Gateway {
     /// The watches and renewals of this node.
-    pub fn activity(&self) -> &Activity {
+    pub fn activity(&self) -> &ClientActivity {
         &self.activity
     }
 

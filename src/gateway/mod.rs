@@ -88,7 +88,7 @@ use parking_lot::Mutex;
 
 #[doc(hidden)]
 pub use self::{
-    activity::{Activity, Presence},
+    activity::{ClientActivity, Presence},
     backup::with_snapshot_remedy,
     ceilings::Ceiling,
     error::{GatewayError, GatewayResult},
@@ -152,7 +152,7 @@ pub struct Gateway {
     leader_lookout: Arc<Semaphore>,
     log_time: LogTimeCheck,
     traffic: Arc<TrafficSample>,
-    activity: Arc<Activity>,
+    activity: Arc<ClientActivity>,
     /// The evidence for the health report.
     failures: Arc<FailedWrites>,
     trends: Arc<Mutex<Trends>>,

@@ -298,7 +298,7 @@ fn wiping_removes_one_directory_durably() {
                 &["f", "logbook/"]
             };
             assert_eq!(left, expected);
-            assert_eq!(drive.damaged().contains("`log`"), dir == "log");
+            assert_eq!(drive.damaged().contains("log"), dir == "log");
         }
         let empty = drive(2);
         assert!(

@@ -37,7 +37,6 @@
 //! those are evicted at once.
 
 #[cfg(madsim)]
-mod blame;
 mod corruption;
 mod drive;
 mod free_sectors;
@@ -53,7 +52,6 @@ mod fault_tests;
 mod tests;
 
 #[cfg(madsim)]
-pub(crate) use blame::Blame;
 pub use drive::{DiskEvent, Drive, Hook, Usage};
 pub use handle::SimDisk;
 pub use inode::SECTOR_BYTES;

@@ -146,11 +146,11 @@ impl World {
         }
     }
 
-    /// Returns the members whose disks have no damage.
+    /// Returns the members that have started, and whose disks have no damage.
     fn whole_nodes(&self) -> BTreeSet<NodeId> {
         let is_whole =
             |node: &NodeId| self.drive(*node).damaged().is_empty() && !self.is_lost(*node);
-        self.node_ids().into_iter().filter(is_whole).collect()
+        &BTreeSet::from_iter(self.node_ids().into_iter().filter(is_whole)) - &self.never_started()
     }
 
     /// Returns true if those are a majority of a group.

@@ -13,7 +13,7 @@ use crate::{
 
 /// The faults that stay, and what they take from the cluster.
 #[derive(Default)]
-pub(super) struct Outage {
+pub(super) struct LastingOutage {
     /// Their indices in the plan.
     pub faults: Vec<usize>,
     /// The nodes outside the core.
@@ -22,7 +22,7 @@ pub(super) struct Outage {
     links: Vec<(NodeId, NodeId)>,
 }
 
-impl Outage {
+impl LastingOutage {
     fn is_cut(&self, one: NodeId, other: NodeId) -> bool {
         self.links.contains(&(one, other)) || self.links.contains(&(other, one))
     }
@@ -38,9 +38,9 @@ impl Outage {
 
 impl World {
     /// Chooses the faults without an end that the cluster can do with.
-    pub(super) fn choose_core(&self) -> Outage {
+    pub(super) fn choose_core(&self) -> LastingOutage {
         let all = BTreeSet::from_iter(self.node_ids());
-        let mut outage = Outage::default();
+        let mut outage = LastingOutage::default();
         if self.is_beyond() || !self.may_leave_out_minority(&all) {
             return outage;
         }
@@ -67,7 +67,7 @@ impl World {
     }
 
     /// Checks the services of the core, and then ends the faults that have stayed.
-    pub(super) async fn check_core(self: &Arc<Self>, outage: Outage) -> OracleResult {
+    pub(super) async fn check_core(self: &Arc<Self>, outage: LastingOutage) -> OracleResult {
         if outage.faults.is_empty() {
             return Ok(());
         }
@@ -79,7 +79,7 @@ impl World {
     }
 
     /// Checks that each node of the core writes to all shards, lists and watches, and that backups go on.
-    async fn check_services(self: &Arc<Self>, outage: &Outage) -> OracleResult {
+    async fn check_services(self: &Arc<Self>, outage: &LastingOutage) -> OracleResult {
         let (text, began_us) = (outage.describe(), self.now_us());
         self.begin_outage(&text).await;
         let is_in_core = |node| {
@@ -108,7 +108,7 @@ impl World {
     }
 
     /// Checks that the health shows a cluster that cannot lose another node, if those outside the core certainly store nothing.
-    async fn check_warning(&self, outage: &Outage, text: &str) -> OracleResult {
+    async fn check_warning(&self, outage: &LastingOutage, text: &str) -> OracleResult {
         use FaultKind::{Crash, Partition, PowerLoss, Stuck};
         let faults = || outage.faults.iter().map(|it| &self.plan.faults[*it].what);
         let stores_nothing = |what: &FaultKind| {

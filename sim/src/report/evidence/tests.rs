@@ -372,7 +372,7 @@ fn a_wrong_watch_is_shown_with_its_request_and_the_last_compaction_of_its_node()
             us,
             node,
             "applied",
-            json!({ "text": "9@1: compact before revision 15" }),
+            json!({ "text": "9@1: compact before revision 15", "compacts": 15 }),
         )
     };
     let call = json!({ "op": null, "operation": 4, "text": "Watch({}) at n1" });

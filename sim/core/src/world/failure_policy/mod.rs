@@ -17,6 +17,7 @@
 //! not [sound](super::World::is_sound) are not read behind the server's back (AUD): the server's own answers
 //! are checked like any others.
 
+mod blame;
 mod owed;
 mod stops;
 

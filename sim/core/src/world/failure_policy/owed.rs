@@ -121,7 +121,7 @@ impl World {
     }
 
     /// Returns the nodes that have never had a replica. A late founder may need a majority of the others to let it join.
-    fn never_started(&self) -> BTreeSet<NodeId> {
+    pub(crate) fn never_started(&self) -> BTreeSet<NodeId> {
         let has_started = |node: &NodeId| self.group(SHARD, |it| it.holders.contains_key(node));
         self.node_ids()
             .into_iter()

@@ -1,6 +1,5 @@
 //! The stops of servers: the fault that explains one, and what the operator does next.
 
-use super::Copies;
 use std::{error::Error, path::Path, sync::Arc};
 
 use serde_json::json;
@@ -11,11 +10,12 @@ use sisyphus::{
     types::NodeId,
 };
 
-use crate::{disk::Blame, oracle::Violation, trace::EventSource, world::World};
+use super::{Copies, blame::Blame};
+use crate::{oracle::Violation, trace::EventSource, world::World};
 
 /// The deed of the world that has stopped a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum StopCause {
+enum Culprit {
     /// It was removed. It stays down.
     Removal,
     /// It is a pod whose member was removed. It starts again, and joins anew.
@@ -39,45 +39,45 @@ fn overlap(one: &str, other: &str) -> bool {
 
 impl World {
     /// Returns the cause of a stop for this reason; `None` if the world has given none.
-    fn cause_of(&self, node: NodeId, reason: &FailureReason) -> Option<StopCause> {
+    fn cause_of(&self, node: NodeId, reason: &FailureReason) -> Option<Culprit> {
         use FailureCause::{CalledAsAnother, Dismissed};
         let is_leaving = self.fleet.lock().leaving.contains(&node);
         let cause = match reason.cause {
-            _ if self.kubernetes.is_removed_pod(node) => Some(StopCause::RemovalOfPod),
+            _ if self.kubernetes.is_removed_pod(node) => Some(Culprit::RemovalOfPod),
             CalledAsAnother if self.with_node(node, |it| it.seemed_wiped) => {
-                Some(StopCause::ForeignCall)
+                Some(Culprit::ForeignCall)
             }
-            Dismissed | CalledAsAnother if self.is_returning(node) => Some(StopCause::EmptiedDisk),
-            _ if !self.is_present(node) => Some(StopCause::Removal),
-            Dismissed if is_leaving => Some(StopCause::Removal),
-            cause if self.may_be_outvoted(node, cause) => Some(StopCause::FalseState),
+            Dismissed | CalledAsAnother if self.is_returning(node) => Some(Culprit::EmptiedDisk),
+            _ if !self.is_present(node) => Some(Culprit::Removal),
+            Dismissed if is_leaving => Some(Culprit::Removal),
+            cause if self.may_be_outvoted(node, cause) => Some(Culprit::FalseState),
             _ => (reason.origin.as_deref()).and_then(|error| self.fault_of_drive(node, error)),
         };
         // Data that is missing may be missing everywhere.
-        cause.or(self.is_beyond().then_some(StopCause::Damage))
+        cause.or(self.is_beyond().then_some(Culprit::Damage))
     }
 
     /// Returns the fault of the drive of `node` that has struck what an error blames.
-    fn fault_of_drive(&self, node: NodeId, error: &(dyn Error + 'static)) -> Option<StopCause> {
+    fn fault_of_drive(&self, node: NodeId, error: &(dyn Error + 'static)) -> Option<Culprit> {
         let drive = self.drive(node);
         let (damaged, failed) = (drive.damaged(), drive.failed());
         match Blame::of(error)? {
             // A node that runs waits for space.
             Blame::Operation(cause) if cause.is_full() => {
                 let was_running = error.is::<MachineError>() || error.is::<LogStoreError>();
-                (!was_running).then_some(StopCause::DiskError)
+                (!was_running).then_some(Culprit::DiskError)
             }
             // It would meet the same sector after every start, although it can repair damage.
             Blame::Operation(cause) if cause.is_bad_sector() => None,
-            Blame::Operation(cause) if failed.contains(&cause.path) => Some(StopCause::DiskError),
+            Blame::Operation(cause) if failed.contains(&cause.path) => Some(Culprit::DiskError),
             Blame::Operation(cause) => {
-                (damaged.iter().any(|it| overlap(it, &cause.path))).then_some(StopCause::Damage)
+                (damaged.iter().any(|it| overlap(it, &cause.path))).then_some(Culprit::Damage)
             }
             Blame::Contents(paths) => {
                 let is_blamed = |file: &String| paths.iter().any(|path| overlap(path, file));
                 // A failed sync may drop what was written.
-                (damaged.iter().any(is_blamed).then_some(StopCause::Damage))
-                    .or(failed.iter().any(is_blamed).then_some(StopCause::DiskError))
+                (damaged.iter().any(is_blamed).then_some(Culprit::Damage))
+                    .or(failed.iter().any(is_blamed).then_some(Culprit::DiskError))
             }
         }
     }
@@ -85,13 +85,13 @@ impl World {
     /// Handles a process that cannot continue: a violation, unless a fault explains it. Then its operator reacts.
     pub(in crate::world) fn process_failed(&self, node: NodeId, reason: &FailureReason) {
         match self.cause_of(node, reason) {
-            Some(StopCause::Removal) => {}
-            Some(StopCause::Damage) => self.retire(node),
-            Some(StopCause::FalseState | StopCause::RemovalOfPod | StopCause::ForeignCall) => {
+            Some(Culprit::Removal) => {}
+            Some(Culprit::Damage) => self.retire(node),
+            Some(Culprit::FalseState | Culprit::RemovalOfPod | Culprit::ForeignCall) => {
                 self.start_later(node)
             }
-            Some(StopCause::DiskError) => self.await_drive(node),
-            Some(StopCause::EmptiedDisk) => {
+            Some(Culprit::DiskError) => self.await_drive(node),
+            Some(Culprit::EmptiedDisk) => {
                 self.saw("messages of a node that lost its disk were ignored");
                 self.nemesis.empty_again(node, self.now_us());
             }
@@ -117,7 +117,7 @@ impl World {
     /// Handles a node or a data replica that starts again to repair itself: a violation, unless a fault explains it.
     pub(in crate::world) fn process_repairs(&self, node: NodeId, reason: &FailureReason) {
         match self.cause_of(node, reason) {
-            Some(StopCause::FalseState) => self.expect_quarantine(node, reason.cause),
+            Some(Culprit::FalseState) => self.expect_quarantine(node, reason.cause),
             Some(_) => {}
             None => self.report(Violation::new(
                 "PAN",
