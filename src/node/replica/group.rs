@@ -144,7 +144,9 @@ impl RaftGroup {
 
     /// Passes the message of a peer to Raft.
     pub fn step(&mut self, message: Message) {
-        self.removal_polls.record(message.from);
+        if let Some(sent_us) = self.raft.answered_heartbeat_us(&message) {
+            self.removal_polls.record(message.from, sent_us);
+        }
         // A pre-vote only asks about its term.
         let is_outdated =
             message.term < self.raft.term() && !matches!(message.body, Body::PreVote { .. });

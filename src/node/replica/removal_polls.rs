@@ -2,7 +2,8 @@
 //!
 //! Such a change takes effect before it is committed, and cannot be undone without a majority of the remaining voters. Raft's view
 //! of activity does not suffice for that: it lags by up to two election timeouts, and a new leader takes all followers for active.
-//! So the first attempt only begins a *poll*, and later ones count the followers that have answered since.
+//! So the first attempt only begins a *poll*, and later ones count the followers that have answered a heartbeat sent since. Other messages prove
+//! nothing: they may have been on their way while their sender died.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,18 +20,19 @@ const POLL_TIMEOUTS: u32 = 4;
 #[derive(Default)]
 pub(crate) struct RemovalPolls(BTreeMap<NodeId, RemovalPoll>);
 
-#[derive(Default)]
 struct RemovalPoll {
+    /// The time at which it began, in microseconds.
+    began_us: u64,
     /// The number of ticks since it began.
     ticks: u32,
-    /// The peers that have sent a message in that time.
+    /// The peers that have answered a heartbeat of that time.
     answered: BTreeSet<NodeId>,
 }
 
 impl RemovalPolls {
-    /// Records a message of a peer.
-    pub(super) fn record(&mut self, from: NodeId) {
-        for poll in self.0.values_mut() {
+    /// Records the answer of a peer to a heartbeat that was sent at this time.
+    pub(super) fn record(&mut self, from: NodeId, sent_us: u64) {
+        for poll in self.0.values_mut().filter(|it| it.began_us <= sent_us) {
             poll.answered.insert(from);
         }
     }
@@ -51,7 +53,12 @@ impl RaftGroup {
         if !voters.remove(&member) {
             return true;
         }
-        let poll = self.removal_polls.0.entry(member).or_default();
+        let began_us = self.now_us();
+        let poll = self.removal_polls.0.entry(member).or_insert(RemovalPoll {
+            began_us,
+            ticks: 0,
+            answered: BTreeSet::new(),
+        });
         let mut present = confirmed_followers(&self.raft.status());
         present.retain(|id| poll.answered.contains(id));
         present.insert(self.outbox.node);

@@ -56,8 +56,7 @@ impl World {
             }
             // The version rises only once all members have heard each other.
             self.await_version().await?;
-            // Frames that are still on a slow link would speak for a node that the fault has ended.
-            sleep(Duration::from_millis(self.plan.delay_ms())).await;
+
             let nodes = self.inject_late(index);
             let verdict = Box::pin(self.check_outage(index, &nodes)).await;
             self.end_fault(index);

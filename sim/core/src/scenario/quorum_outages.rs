@@ -65,7 +65,7 @@ impl World {
             return;
         }
         let others = Vec::from_iter(voters);
-        // Its last frames arrive meanwhile.
+        // The leader still takes it for active then.
         sleep(Duration::from_millis(self.plan.election_ms() / 2)).await;
         let order = AdminCommand::Remove(*rng.pick(&others));
         if let Some(Err(_)) = self.send_command(*rng.pick(&others), &order).await {

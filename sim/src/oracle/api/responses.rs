@@ -180,7 +180,7 @@ fn check_header(
         true => Ok(HeaderBase(header)),
         false => {
             let what = format!(
-                "the header has revision {}, but the node was at {} to {}",
+                "the header has revision {}, but the node was at {} to {}\nresponse: {response:?}",
                 header.revision,
                 revisions.start(),
                 revisions.end()
