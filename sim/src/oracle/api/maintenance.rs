@@ -127,7 +127,9 @@ impl ReadCheck<'_> {
         let is_checked =
             |error: &str| error.ends_with("no leader") || error.starts_with("memberID:0 ");
         // During a transfer a leader is named that takes no requests.
-        let lacks_leader = !window.facts.has_leader && found.leader == 0;
+        // A node that is starting answers late, and may have lost its leader by then.
+        let has_waited = window.now_us > window.start.began_us;
+        let lacks_leader = (!window.facts.has_leader || has_waited) && found.leader == 0;
         let states = window.reference.since(window.start.local);
         let states = states.map(|moment| {
             let no_space = (!moment.alarms().is_empty()).then_some("memberID:0 alarm:NOSPACE ");
