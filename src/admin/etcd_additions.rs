@@ -18,16 +18,15 @@ use tonic::{
 
 use crate::{
     api::{
-        etcd::{ETCD_VERSION, not_done, signed},
-        grpc::{Frontend, MaintenanceService},
+        etcd::{ETCD_CLUSTER_VERSION, not_done, signed, with_reason},
+        grpc::{Frontend, MaintenanceService, errors::invalid, quota_bytes},
     },
     gateway::Gateway,
     proto::etcdserverpb::{StatusRequest, StatusResponse, maintenance_server::Maintenance},
 };
 
 /// The refusal of `Downgrade`.
-const NO_DOWNGRADE: &str = "etcdserver: SisyphusDB cannot be downgraded to an earlier etcd: save a snapshot and restore it there; \
-                            see docs/migration.md";
+const NO_DOWNGRADE: &str = "SisyphusDB cannot be downgraded to an earlier etcd: save a snapshot and restore it there; see docs/migration.md";
 
 /// Answers `Status` with all fields.
 #[derive(Clone)]
@@ -41,6 +40,13 @@ pub(super) struct StatusMethod {
 /// Refuses `Downgrade`.
 #[derive(Clone)]
 struct DowngradeMethod(Frontend);
+
+/// The part of a `DowngradeRequest` that decides its error.
+#[derive(Message)]
+struct DowngradeTarget {
+    #[prost(string, tag = "2")]
+    version: String,
+}
 
 /// The fields that [`StatusResponse`] lacks.
 #[derive(Message)]
@@ -79,18 +85,6 @@ async fn call<M: Message + Default + 'static, S: UnaryService<M, Response: Messa
     Ok(Grpc::new(Buffered::default()).unary(method, request).await)
 }
 
-impl StatusMethod {
-    /// Returns the quota, or else the size at which puts are refused.
-    fn quota_bytes(&self, store_bytes: u64) -> u64 {
-        let disk = self.gateway.status().disk;
-        let room_bytes = disk
-            .free_bytes
-            .map_or(u64::MAX, |free| free.saturating_sub(disk.reserve_bytes));
-        self.quota_bytes
-            .map_or(store_bytes.saturating_add(room_bytes), NonZero::get)
-    }
-}
-
 impl UnaryService<StatusRequest> for StatusMethod {
     type Response = WholeStatus;
     type Future = BoxFuture<Response<WholeStatus>, Status>;
@@ -99,11 +93,12 @@ impl UnaryService<StatusRequest> for StatusMethod {
         let method = self.clone();
         Box::pin(async move {
             let response = method.maintenance.status(request).await?;
+            let store_bytes = response.get_ref().db_size.unsigned_abs();
+            let configured = method.quota_bytes.map(NonZero::get);
+            let quota = quota_bytes(configured, store_bytes, &method.gateway.status().disk);
             let later = LaterFields {
-                storage_version: ETCD_VERSION.to_owned(),
-                db_size_quota: signed(
-                    method.quota_bytes(response.get_ref().db_size.unsigned_abs()),
-                ),
+                storage_version: ETCD_CLUSTER_VERSION.to_owned(),
+                db_size_quota: signed(quota.unwrap_or(u64::MAX)),
                 downgrade_info: Some(()),
             };
             Ok(response.map(|status| WholeStatus(status, later)))
@@ -111,15 +106,20 @@ impl UnaryService<StatusRequest> for StatusMethod {
     }
 }
 
-impl UnaryService<()> for DowngradeMethod {
+impl UnaryService<DowngradeTarget> for DowngradeMethod {
     type Response = ();
     type Future = BoxFuture<Response<()>, Status>;
 
-    fn call(&mut self, request: Request<()>) -> Self::Future {
+    fn call(&mut self, request: Request<DowngradeTarget>) -> Self::Future {
         let frontend = self.0.clone();
         Box::pin(async move {
             frontend.admit("Maintenance/Downgrade", &request).await?;
-            Err(not_done(Status::unimplemented(NO_DOWNGRADE)))
+            let version = request.get_ref().version.as_str();
+            Err(match version.is_empty() || version.starts_with("3.5") {
+                true => not_done(Status::unimplemented(format!("etcdserver: {NO_DOWNGRADE}"))),
+                // etcd refuses these too.
+                false => with_reason(invalid("invalid downgrade target version"), NO_DOWNGRADE),
+            })
         })
     }
 }

@@ -55,6 +55,7 @@ impl GrpcServices {
     /// Executes a call and records its metrics.
     pub fn call(self: Arc<Self>, request: Request<MessageReader>) -> PendingResponse {
         let measured = GrpcCall::begin(&self.metrics, request.uri().path());
+        measured.count_client(request.headers());
         let cutoff = self.long_requests.of_call(&request);
         Box::pin(async move {
             let response = pin!(async {

@@ -48,7 +48,10 @@ pub use watch::{WatchRange, event, watch};
 use thiserror::Error;
 
 /// The version of etcd whose API this server has.
-pub const ETCD_VERSION: &str = "3.6.0";
+pub const ETCD_VERSION: &str = "3.6.13";
+
+/// The version that such an etcd states for its cluster and its files.
+pub const ETCD_CLUSTER_VERSION: &str = "3.6.0";
 
 /// The checksum that etcd reports for a store without keys.
 pub const EMPTY_HASH: u32 = 1_084_519_789;

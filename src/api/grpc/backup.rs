@@ -16,7 +16,7 @@ use tonic::{Code, Status, metadata::MetadataMap};
 
 use super::{Frontend, MaintenanceService, errors, frontend::requires_leader};
 use crate::{
-    api::etcd::{ETCD_VERSION, not_done, reason_of},
+    api::etcd::{ETCD_CLUSTER_VERSION, not_done, reason_of},
     backup::{OWN_FORMAT, piece_bytes},
     env::{
         rare,
@@ -239,7 +239,7 @@ impl Backup {
             header: self.header,
             remaining_bytes: self.total_bytes.saturating_sub(self.bytes) as u64,
             blob,
-            version: ETCD_VERSION.to_owned(),
+            version: ETCD_CLUSTER_VERSION.to_owned(),
         };
         let within = rare::interval(
             "reader of a snapshot",

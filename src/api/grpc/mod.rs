@@ -40,5 +40,6 @@ pub use kv::KvService;
 pub use lease::LeaseService;
 pub use maintenance::MaintenanceService;
 pub use response_memory::ResponseMemory;
+pub use status::quota_bytes;
 pub use watch::WatchService;
 pub use watch_session::{WatchSession, WatchStreams};

@@ -6,12 +6,22 @@ use super::Frontend;
 use crate::{
     api::etcd::{ETCD_VERSION, WALL_MS, corruption_alarm, signed, space_alarm},
     cluster::Roster,
+    node::SpaceStatus,
     proto::etcdserverpb::StatusResponse,
     types::NodeId,
 };
 
 /// The size of an empty store in bytes: the block of its manifest. etcd's tools divide by the size.
 const STORE_BYTES_MIN: u64 = 4 << 10;
+
+/// Returns the quota of a store of this size: the `configured` one, or else the size at which puts are refused. `None` if the free space
+/// is unknown.
+pub fn quota_bytes(configured: Option<u64>, store_bytes: u64, disk: &SpaceStatus) -> Option<u64> {
+    let room_bytes = disk
+        .free_bytes
+        .map(|free| free.saturating_sub(disk.reserve_bytes));
+    configured.or(room_bytes.map(|room| store_bytes + room))
+}
 
 impl Frontend {
     /// Returns the response to a request for the status.

@@ -164,7 +164,15 @@ impl StartupOptions {
             }
             if urls.iter().any(|url| is_encrypted(url)) && !files.is_enabled() {
                 let remedy = format!("set {flag}cert-file and {flag}key-file, or use http://");
-                return invalid("needs a certificate", &remedy);
+                // For the metrics these are the words of etcd, which tools look for.
+                let problem = match purpose {
+                    "metrics" => {
+                        "needs a certificate: client TLS key/cert (--cert-file, --key-file) must be \
+                         provided for metrics secure url"
+                    }
+                    _ => "needs a certificate",
+                };
+                return invalid(problem, &remedy);
             }
             let is_unprotected = match purpose {
                 "client" => !urls.is_empty() && !self.encrypts_clients(),

@@ -72,7 +72,10 @@ fn explain_tls(error: &rustls::Error, ca_name: &str) -> String {
                 }
                 AlertDescription::CertificateRequired => "there is none, and it is required",
                 AlertDescription::CertificateRevoked => "it is revoked",
-                AlertDescription::CertificateUnknown => "its log has the reason",
+                // With the words that operators of etcd search a log for.
+                AlertDescription::CertificateUnknown => {
+                    "its log has the reason (remote error: tls: bad certificate)"
+                }
                 _ => return format!("the other side ended the TLS handshake: {alert:?}"),
             };
             format!("the other side rejected the certificate of this one: {reason}")

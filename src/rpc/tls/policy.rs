@@ -82,8 +82,10 @@ impl AllowedNames {
             _ => return Ok(()),
         };
         let found = certificate.describe();
+        // With the words that operators of etcd search a log for.
         Err(refusal(format!(
-            "has none of the allowed {kind} {names:?}, but {found}"
+            "has none of the allowed {kind} {names:?}, but {found} (client certificate \
+             authentication failed)"
         )))
     }
 }

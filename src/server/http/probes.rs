@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::{App, error::HttpResult, exposition, request::Params};
 use crate::{
-    api::etcd::ETCD_VERSION,
+    api::etcd::{ETCD_CLUSTER_VERSION, ETCD_VERSION},
     gateway::Consistency,
     machine::{KeyRange, Query, RangeEnd},
 };
@@ -52,7 +52,7 @@ pub(super) async fn health(State(app): State<App>, uri: Uri) -> HttpResult {
 
 /// Reports the version of etcd whose API this server has.
 pub(super) async fn version() -> impl IntoResponse {
-    Json(json!({ "etcdserver": ETCD_VERSION, "etcdcluster": ETCD_VERSION }))
+    Json(json!({ "etcdserver": ETCD_VERSION, "etcdcluster": ETCD_CLUSTER_VERSION }))
 }
 
 pub(super) async fn startupz() -> &'static str {

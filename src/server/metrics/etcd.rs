@@ -11,20 +11,20 @@ use prometheus_client::{
 
 use super::{encode::encode, network::etcd_id};
 use crate::{
-    api::etcd::ETCD_VERSION,
+    api::{etcd::ETCD_VERSION, grpc::quota_bytes},
     gateway::Gateway,
     node::{FollowerStatus, ShardStatus, Status},
     raft::RoleName,
 };
 
-/// Encodes the state of a node. `failed_writes` is the number of writes that failed on it.
+/// Encodes the state of a node. `failed_writes` is the number of writes that failed on it, and `quota` the configured one.
 pub(super) fn encode(
     status: &Status,
     shard: &ShardStatus,
-    failed_writes: u64,
+    (failed_writes, quota): (u64, Option<u64>),
     encoder: &mut DescriptorEncoder<'_>,
 ) -> fmt::Result {
-    server(status, shard, encoder)?;
+    server(status, shard, quota, encoder)?;
     identity(status, shard, encoder)?;
     encode! { encoder;
         /// Leader changes that this process has seen
@@ -42,6 +42,7 @@ pub(super) fn encode(
 fn server(
     status: &Status,
     shard: &ShardStatus,
+    quota: Option<u64>,
     encoder: &mut DescriptorEncoder<'_>,
 ) -> fmt::Result {
     let membership = &shard.roster.membership;
@@ -62,12 +63,12 @@ fn server(
         /// Oldest revision that can be read
         gauge "etcd_debugging_mvcc_compact_revision" = shard.compacted;
     }
-    let Some(free_bytes) = status.disk.free_bytes else {
+    let Some(quota) = quota_bytes(quota, bytes, &status.disk) else {
         return Ok(());
     };
     encode! { encoder;
-        /// Size of the data at which puts are refused: the present size, and the free space without the reserve
-        gauge "etcd_server_quota_backend_bytes" = bytes + free_bytes.saturating_sub(status.disk.reserve_bytes);
+        /// The quota, or else the size of the data at which puts are refused
+        gauge "etcd_server_quota_backend_bytes" = quota;
     }
     Ok(())
 }

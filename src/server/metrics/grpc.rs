@@ -27,6 +27,9 @@ use crate::json::{METHODS, grpc_method};
 /// The number of gRPC codes.
 const CODES: usize = 17;
 
+/// The versions of etcd's clients that have a label of their own, and the label of all others.
+const CLIENT_VERSIONS: [&str; 4] = ["3.4", "3.5", "3.6", "unknown"];
+
 /// Labels of a method.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct MethodLabels {
@@ -50,6 +53,8 @@ pub(super) struct GrpcMetrics {
     durations: Family<MethodLabels, Histogram, fn() -> Histogram>,
     /// The metrics of each method, in the order of [`METHODS`].
     methods: Vec<MethodMetrics>,
+    /// The unary calls and the streams, in the order of [`CLIENT_VERSIONS`].
+    by_client: [[Counter; CLIENT_VERSIONS.len()]; 2],
 }
 
 /// The metrics of a method.
@@ -93,7 +98,13 @@ impl GrpcMetrics {
             duration: OnceLock::new(),
             succeeded: OnceLock::new(),
         });
+        let requests = Family::<[(&str, &str); 2], Counter>::default();
+        let by_client = [UNARY, "stream"].map(|kind| {
+            let labels = |version| [("type", kind), ("client_api_version", version)];
+            CLIENT_VERSIONS.map(|version| requests.get_or_create(&labels(version)).clone())
+        });
         let metrics = GrpcMetrics {
+            by_client,
             durations: Family::new_with_constructor(latencies),
             methods: methods.collect(),
         };
@@ -102,6 +113,8 @@ impl GrpcMetrics {
             "grpc_server_started" = started;
             /// gRPC calls that have ended, by code
             "grpc_server_handled" = handled;
+            /// gRPC calls by the version of their clients
+            "etcd_server_client_requests" = requests;
             /// Duration of gRPC calls
             "grpc_server_handling_seconds" = metrics.durations.clone();
         }
@@ -159,6 +172,18 @@ impl Metrics {
 }
 
 impl GrpcCall {
+    /// Counts the call under the version that its client states in these headers.
+    pub(crate) fn count_client(&self, headers: &HeaderMap) {
+        let stated = headers
+            .iter()
+            .find(|(name, _)| name.as_str() == "client-api-version");
+        let version =
+            stated.and_then(|(_, stated)| CLIENT_VERSIONS.iter().position(|it| stated == it));
+        let is_stream = self.method.is_some_and(|at| grpc_type(at) != UNARY);
+        let counters = &self.metrics.grpc.by_client[usize::from(is_stream)];
+        counters[version.unwrap_or(CLIENT_VERSIONS.len() - 1)].inc();
+    }
+
     /// Begins a call of the method with this path.
     pub fn begin(metrics: &Arc<Metrics>, path: &str) -> GrpcCall {
         let method = grpc_method(path);

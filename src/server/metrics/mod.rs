@@ -208,14 +208,14 @@ fn fsync_durations(registry: &mut Registry, clock: &Clock) -> FsyncDurations {
     };
     former::register_syncs(registry, fsync.all.clone());
     register! { registry;
-            /// Duration of fsync calls for the Raft log
-            "etcd_disk_wal_fsync_duration_seconds" = fsync.log.clone();
-            /// Bytes written to the Raft log
-    "etcd_disk_wal_write_bytes" = fsync.log_bytes.clone();
-    /// Duration of fsync calls for tables
-            "etcd_disk_backend_commit_duration_seconds" = fsync.tables.clone();
-            /// Duration of fsync calls, by files: those of the log, or tables
-            "sisyphus_fsync_duration_seconds" = durations;
-        }
+        /// Duration of fsync calls for the Raft log
+        "etcd_disk_wal_fsync_duration_seconds" = fsync.log.clone();
+        /// Bytes written to the Raft log
+        "etcd_disk_wal_write_bytes" = fsync.log_bytes.clone();
+        /// Duration of fsync calls for tables
+        "etcd_disk_backend_commit_duration_seconds" = fsync.tables.clone();
+        /// Duration of fsync calls, by files: those of the log, or tables
+        "sisyphus_fsync_duration_seconds" = durations;
+    }
     fsync
 }

@@ -56,7 +56,12 @@ impl Collector for StateCollector {
         }
         etcd::activity(&self.gateway, encoder)?;
         let failed_writes = self.gateway.failed_writes();
-        etcd::encode(&status, shard, failed_writes, encoder)
+        etcd::encode(
+            &status,
+            shard,
+            (failed_writes, process.quota_bytes),
+            encoder,
+        )
     }
 }
 

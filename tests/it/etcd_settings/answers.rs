@@ -82,6 +82,11 @@ fn a_new_member_fills_every_field_that_etcd_fills() {
         assert_eq!(call(&a, path, json!({}))["hash"], 1_084_519_789);
     }
     assert!(sicli(&site, &a, "backup save backups").contains("as the cluster confirms"));
+    let invalid = call(&a, "maintenance/downgrade", json!({ "version": "3.0" }));
+    assert_eq!(
+        invalid["message"],
+        "etcdserver: invalid downgrade target version"
+    );
     let refusal = call(&a, "maintenance/downgrade", json!({ "version": "3.5" }));
     assert!(
         refusal["message"]
@@ -190,8 +195,10 @@ fn the_counters_of_etcd_follow_the_requests() {
         "etcd_mvcc_range_total 1",
         "etcd_debugging_mvcc_total_put_size_in_bytes 8",
         "etcd_server_health_success 1",
+        "etcd_server_quota_backend_bytes 2147483648",
+        r#"etcd_server_client_requests_total{type="unary",client_api_version="unknown"} 4"#,
         "etcd_server_range_duration_seconds_count 1",
-        r#"etcd_server_version{server_version="3.6.0"} 1"#,
+        r#"etcd_server_version{server_version="3.6.13"} 1"#,
         r#"etcd_cluster_version{cluster_version="3.6"} 1"#,
         r#"etcd_server_id{server_id="1"} 1"#,
     ] {

@@ -148,7 +148,7 @@ impl ReadCheck<'_> {
             };
             Ok(ApiResponse::Status(pb::StatusResponse {
                 header: self.header.at(revision),
-                version: "3.6.0".to_owned(),
+                version: "3.6.13".to_owned(),
                 server_version: env!("CARGO_PKG_VERSION").to_owned(),
                 leader: found.leader.max(u64::from(!lacks_leader)),
                 raft_term: self.header.0.raft_term,

@@ -122,6 +122,7 @@ fn set_defaults(table: &mut Table) {
     set_default(table, "data_dir", format!("{name}.etcd"));
     set_default(table, "history", "forever");
     set_default(table, "snapshot.format", "etcd");
+    set_default(table, "startup.quota_bytes", translate::QUOTA_BYTES);
     set_default(table, "limits.value_bytes_max", translate::REQUEST_BYTES);
     set_default(table, "limits.tick_ms", translate::HEARTBEAT_MS);
     set_default(table, "limits.heartbeat_ticks", 1);

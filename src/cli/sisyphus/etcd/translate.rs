@@ -22,6 +22,9 @@ pub(super) const ELECTION_MS: i64 = 1_000;
 /// etcd's default of `--max-request-bytes`.
 pub(super) const REQUEST_BYTES: i64 = 3 << 19;
 
+/// etcd's default of `--quota-backend-bytes`.
+pub(super) const QUOTA_BYTES: i64 = 2 << 30;
+
 /// etcd's default of `--watch-progress-notify-interval`.
 pub(super) const WATCH_PROGRESS_MS: i64 = 600_000;
 

@@ -15,7 +15,7 @@ use crate::plan::{ClientRole, Plan};
 const EXCUSED: [(&str, &str); 6] = [
     (
         "etcdserverpb.DowngradeRequest.",
-        "the method is refused before it is read",
+        "the method is always refused",
     ),
     (
         "etcdserverpb.Maintenance.Downgrade",
