@@ -66,11 +66,16 @@ impl ReferenceStore {
 
     /// Returns the cluster version after the last entry; the newest one before the first.
     fn last_version(&self) -> u32 {
-        let mut versions = self.steps.iter().filter_map(|step| match step {
-            ReferenceStep::Entry(entry) => Some(entry.command.version),
+        let last = self.steps.iter().rev().find_map(|step| match step {
+            ReferenceStep::Entry(entry) => Some(&entry.command),
             _ => None,
         });
-        versions.next_back().unwrap_or(VERSION)
+        last.map_or(VERSION, |last| {
+            match Command::decode(last.data.clone()).map(|command| command.request) {
+                Ok(Request::ClusterVersion(raised)) => raised.max(last.version),
+                _ => last.version,
+            }
+        })
     }
 
     /// Applies an entry unless the store has it, and shows the store after each of its commands. Errors: a skipped entry, a
