@@ -23,6 +23,7 @@ use super::{
     quarantine::QuarantineRules,
     reference::ReferenceStore,
     restores::{check_image, with_tail},
+    rising_terms::RisingTerms,
 };
 
 /// The state of BAK, PRUN, REST and QUAR.
@@ -31,6 +32,7 @@ pub(super) struct DisasterChecks {
     backups: BackupPromises,
     pruning: Pruning,
     quarantine: QuarantineRules,
+    terms: RisingTerms,
 }
 
 impl DisasterChecks {
@@ -41,6 +43,7 @@ impl DisasterChecks {
             backups: BackupPromises::new(plan),
             pruning: Pruning::new(plan),
             quarantine: QuarantineRules::default(),
+            terms: RisingTerms::new(plan),
         }
     }
 }
@@ -55,6 +58,7 @@ impl OracleSet {
         event: &Event<'_>,
     ) -> OracleResult {
         self.disasters.times.event(now_us, event);
+        counted(self.disasters.terms.event(node, event))?;
         counted(self.disasters.quarantine.event(node, shard, event))
     }
 }
@@ -110,7 +114,11 @@ impl DisasterOracles for OracleSet {
                 Some((image, ahead)) => store.imported().restored(image.base, *ahead),
             }
         });
-        Box::new(OracleSet::beginning_with(plan, reference))
+        let mut next = OracleSet::beginning_with(plan, reference);
+        if inheritance.is_some_and(|inheritance| inheritance.restored.is_some()) {
+            next.disasters.terms.follow(&self.disasters.terms);
+        }
+        Box::new(next)
     }
 
     fn diverged(&mut self) {

@@ -29,7 +29,7 @@
 //! | AUD | [`storage_audit`]: stores equal the applied commands, files equal their manifests, nodes agree on the membership, and derived memory and caches equal what a restart would build | at the end; memory after each start and snapshot, and every 64 entries |
 //! | BAK | [`backups`]: a good backup is whole and current, and the archive is as complete as reported | at every report |
 //! | PRUN | [`pruning`] keeps the configured number, the last good backup, and all that is not the cluster's | at every change of the place |
-//! | REST | [`restores`] lead to the wanted state of the lost cluster, or fail | after every restore |
+//! | REST | [`restores`] lead to the wanted state of the lost cluster, or fail, and have [`rising_terms`] | after every restore |
 //! | QUAR | [`quarantine`]: a replica with a false state is rebuilt | at every start; at the end |
 //! | TURN, STAY, ROLL | pods stop in turn, keep their members, and roll out only what can complete; the simulated Kubernetes checks it | five times a second |
 //! | BOOT | a server refuses a wrong start, and there is no second cluster | at such starts |
@@ -76,6 +76,7 @@ mod quorum_durability;
 mod reference;
 mod replies;
 mod restores;
+mod rising_terms;
 mod set;
 mod shard_members;
 mod shard_order;
