@@ -192,7 +192,7 @@ impl World {
         }
         let fleet = self.fleet.lock();
         let is_unusable = |node: &NodeId| self.with_node(*node, |state| state.unusable);
-        fleet.is_changing || fleet.slots.values().any(is_unusable)
+        fleet.is_changing || !fleet.leaving.is_empty() || fleet.slots.values().any(is_unusable)
     }
 
     /// Returns whether every other node runs and knows the id of the data directory of `node`.

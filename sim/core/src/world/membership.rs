@@ -13,6 +13,7 @@ use std::{sync::Arc, time::Duration};
 use serde_json::json;
 use sisyphus::{
     cluster::{AdminCommand, Roster},
+    env::task::select,
     gateway::SHARD,
     node::RequestError,
     raft::Aim,
@@ -54,7 +55,8 @@ impl World {
         if self.plan.deployment.chart().is_some() {
             return self.kubernetes.replace_volume(old);
         }
-        self.until(|| !self.is_present(old) || self.begin_change())
+        let is_leaving = || self.fleet.lock().leaving.contains(&old);
+        self.until(|| !self.is_present(old) || !is_leaving() && self.begin_change())
             .await;
         if !self.is_present(old) {
             return;
@@ -168,8 +170,7 @@ impl World {
         }
         self.fleet.lock().leaving.insert(node);
         let is_known = self.is_known_everywhere(node);
-        let order = AdminCommand::Remove(node);
-        self.insist_on(&order).await;
+        self.insist_on_removal(node).await;
         self.fleet.lock().slots.retain(|_, id| *id != node);
         let detail = || json!({ "text": format!("{node} is removed") });
         self.note(EventSource::World, "member-removed", &[node.0], detail);
@@ -186,6 +187,24 @@ impl World {
         }
         fleet.leaving.remove(&node);
         fleet.is_changing = false;
+    }
+
+    /// Repeats the removal of `node` until it is done. A machine that is lost meanwhile is replaced first, as the refusals advise:
+    /// the replicas of `node` may have no other place to go.
+    async fn insist_on_removal(&self, node: NodeId) {
+        let is_other_lost = || {
+            let mut others = self.node_ids().into_iter().filter(|other| *other != node);
+            others.any(|other| self.with_node(other, |it| it.unusable))
+        };
+        let order = AdminCommand::Remove(node);
+        loop {
+            select! {
+                biased;
+                () = self.insist_on(&order) => return,
+                () = self.until(is_other_lost) => self.fleet.lock().is_changing = false,
+            }
+            self.until(|| !is_other_lost() && self.begin_change()).await;
+        }
     }
 
     /// Restarts half of the removed nodes whose machines are on.
