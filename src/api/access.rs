@@ -88,7 +88,7 @@ const TABLE: &[(&str, Need)] = &[
     ("Repair/RebuildAfter", Need::Root),
     ("Repair/SystemVoters", Need::Root),
     ("Auth/Authenticate", Need::Nothing),
-    ("Auth/AuthStatus", Need::Login),
+    ("Auth/AuthStatus", Need::Root),
     // Users read only themselves and their own roles.
     ("Auth/UserGet", Need::Login),
     ("Auth/RoleGet", Need::Login),

@@ -101,6 +101,13 @@ impl AdminError {
         let text = text.into();
         AdminError { kind, text }
     }
+
+    /// Returns the refusal to remove the last voter.
+    #[doc(hidden)]
+    pub fn last_voter() -> AdminError {
+        let text = "the last voter cannot be removed: the cluster would end";
+        AdminError::new(AdminErrorKind::Impossible, text)
+    }
 }
 
 /// For auditors.

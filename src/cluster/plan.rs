@@ -181,8 +181,7 @@ fn remove(
     let mut voters = leader.roster.membership.voters.clone();
     if voters.remove(&id) {
         if voters.is_empty() {
-            let text = "the last voter cannot be removed: the cluster would end";
-            return Err(AdminError::new(AdminErrorKind::Impossible, text));
+            return Err(AdminError::last_voter());
         }
         check_quorum(&voters, leader)?;
     }

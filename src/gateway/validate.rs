@@ -113,7 +113,7 @@ const VALUE_LIMIT: &str = "`limits.value_bytes_max`";
 
 fn key(key: &Bytes, most: usize) -> GatewayResult {
     if key.is_empty() {
-        return Err(GatewayError::Invalid("the key is empty".into()));
+        return Err(GatewayError::Invalid("key is not provided".into()));
     }
     at_most("bytes in the key", key.len(), most, KEY_LIMIT)
 }
@@ -152,7 +152,7 @@ mod tests {
         for (bad, field) in [
             (put(key_max + 1, 0), "limits.key_bytes_max"),
             (put(1, value_max + 1), "limits.value_bytes_max"),
-            (put(0, 1), "key is empty"),
+            (put(0, 1), "key is not provided"),
         ] {
             let error = txn(&bad, &limits).unwrap_err().to_string();
             assert!(error.contains(field), "{error}");

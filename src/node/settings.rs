@@ -44,7 +44,7 @@ pub struct NodeOptions {
     /// The zone of the node, so that the replicas of a shard get different ones; empty if it is unknown.
     pub zone: String,
     /// The maximum number of members that are added as learners, while this node leads.
-    pub learners_max: Option<NonZero<usize>>,
+    pub learners_max: Option<usize>,
 }
 
 /// The interfaces of a node to its environment.

@@ -133,7 +133,7 @@ impl Auth for AuthService {
     ) -> Result<Response<AuthStatusResponse>, Status> {
         let read = |auth: &AuthStore| Ok((auth.is_enabled(), auth.revision()));
         let (enabled, auth_revision) = self
-            .read("Auth/AuthStatus", &request, |_, _| true, read)
+            .read("Auth/AuthStatus", &request, |_, _| false, read)
             .await?;
         Ok(Response::new(AuthStatusResponse {
             header: self.header(),

@@ -82,7 +82,7 @@ impl ConcurrencyService {
         match written.reply.succeeded {
             true => Ok(self.frontend.header_of(&written)),
             false => Err(not_done(Status::failed_precondition(
-                "election: session expired",
+                "election: not leader",
             ))),
         }
     }

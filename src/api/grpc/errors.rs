@@ -140,6 +140,9 @@ fn of_admin(error: &AdminError) -> Status {
             defined("can only promote a learner member which is in sync with leader")
         }
         AdminErrorKind::Unhealthy => defined("unhealthy cluster"),
+        AdminErrorKind::Impossible if *error == AdminError::last_voter() => {
+            defined("re-configuration failed due to not enough started members")
+        }
         AdminErrorKind::Denied => Status::permission_denied(text),
         AdminErrorKind::NotFound => Status::not_found(text),
         AdminErrorKind::Exists | AdminErrorKind::NotLearner | AdminErrorKind::Impossible => {

@@ -75,6 +75,11 @@ impl MaintenanceService {
     ) -> Result<Option<(NodeId, AlarmType)>, Status> {
         let gateway = &self.frontend.gateway;
         let (kind, set) = match kind {
+            AlarmType::None if is_active => {
+                return Err(errors::invalid(
+                    "the alarm has no type: name NOSPACE to stop puts",
+                ));
+            }
             AlarmType::Corrupt if is_active => {
                 return Err(errors::of_invalid_request(InvalidRequest::Unsupported(
                     "this alarm",

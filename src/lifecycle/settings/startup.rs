@@ -37,7 +37,7 @@ pub struct StartupOptions {
     /// The maximum number of conditions, and of operations in each branch, of a transaction, if it is not 128.
     pub max_txn_ops: Option<NonZero<usize>>,
     /// The maximum number of members that are added as learners.
-    pub max_learners: Option<NonZero<usize>>,
+    pub max_learners: Option<usize>,
     /// The time between two automatic compactions in milliseconds, if it does not follow from `history`.
     pub compaction_interval_ms: Option<NonZero<u64>>,
     /// The number of shards that a cluster with one is split into.

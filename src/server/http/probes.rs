@@ -52,7 +52,11 @@ pub(super) async fn health(State(app): State<App>, uri: Uri) -> HttpResult {
 
 /// Reports the version of etcd whose API this server has.
 pub(super) async fn version() -> impl IntoResponse {
-    Json(json!({ "etcdserver": ETCD_VERSION, "etcdcluster": ETCD_CLUSTER_VERSION }))
+    Json(json!({
+        "etcdserver": ETCD_VERSION,
+        "etcdcluster": ETCD_CLUSTER_VERSION,
+        "storage": ETCD_CLUSTER_VERSION,
+    }))
 }
 
 pub(super) async fn startupz() -> &'static str {

@@ -104,7 +104,10 @@ async fn invalid_changes_are_rejected_with_etcds_messages() {
     let last = cluster.member_remove(MemberRemoveRequest { id: 1 }).await;
     let last = last.unwrap_err();
     assert_eq!(last.code(), Code::FailedPrecondition);
-    assert!(last.message().contains("the last voter"), "{last}");
+    let too_few = "etcdserver: re-configuration failed due to not enough started members";
+    assert_eq!(last.message(), too_few);
+    let reason = sisyphus::rpc::etcd::reason_of(&last);
+    assert!(reason.unwrap().contains("the last voter"), "{last}");
 
     let absent = "etcdserver: member not found";
     let removed = cluster.member_remove(MemberRemoveRequest { id: 9 }).await;

@@ -124,6 +124,28 @@ fn learners_beyond_the_given_number_are_refused() {
 }
 
 #[test]
+fn refusals_have_the_text_of_etcd_and_no_effect() {
+    let (site, [a, b]) = (Site::new("refusals"), ["a", "b"].map(Place::new));
+    let _process = serve(&site, &a, "--max-learners=0");
+    insist(&a, "kv/put", json!({ "key": "aw==" }));
+    let learner = json!({ "peerURLs": [format!("http://{}", b.peer)], "isLearner": true });
+    let former = json!({ "leader": { "name": "eA==", "key": "eC83", "rev": 2 } });
+    for (path, request, expected) in [
+        (
+            "cluster/member/add",
+            learner,
+            "etcdserver: too many learner members in cluster",
+        ),
+        ("election/proclaim", former, "election: not leader"),
+        ("lock/unlock", json!({}), "etcdserver: key is not provided"),
+    ] {
+        assert_eq!(call(&a, path, request)["message"], expected);
+    }
+    call(&a, "maintenance/alarm", json!({ "action": "ACTIVATE" }));
+    assert!(call(&a, "kv/put", json!({ "key": "aw==" }))["message"].is_null());
+}
+
+#[test]
 fn a_node_joins_with_a_list_of_nine_that_has_unnamed_members() {
     let (site, [a, b]) = (Site::new("unnamed"), ["a", "b"].map(Place::new));
     let _first = serve(&site, &a, "");

@@ -234,7 +234,7 @@ impl HeaderBase {
                     (ApiRequest::Unlock(_), _) => ApiResponse::Unlock(lock::UnlockResponse { header }),
                     (ApiRequest::Proclaim(_), _) if reply.succeeded => ApiResponse::Proclaim(election::ProclaimResponse { header }),
                     (ApiRequest::Proclaim(_), _) => {
-                        return Some(Err(ExpectedError::new(Code::FailedPrecondition, "election: session expired")));
+                        return Some(Err(ExpectedError::new(Code::FailedPrecondition, "election: not leader")));
                     }
                     (ApiRequest::Resign(_), _) => {
                         let header = if reply.succeeded { header } else { self.local() };

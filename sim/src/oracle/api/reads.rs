@@ -234,7 +234,6 @@ impl ReadCheck<'_> {
         );
         let own = users.users.get(caller.name());
         match request {
-            ApiRequest::AuthStatus(_) => users.check_login(caller)?,
             ApiRequest::UserGet(user) if user.name == caller.name() => users.check_login(caller)?,
             ApiRequest::RoleGet(role) if own.is_some_and(|own| own.roles.contains(&role.role)) => {
                 users.check_login(caller)?

@@ -103,7 +103,7 @@ impl<'a> Translation<'a> {
             LeaseGrant(grant) => self.grant(grant, logged),
             LeaseRevoke(revoke) => Request::LeaseRevoke(revoke.id),
             Unlock(unlock) => {
-                self.require(!unlock.key.is_empty(), "key is empty");
+                self.require(!unlock.key.is_empty(), "key is not provided");
                 of(Op::delete(KeyRange::single(unlock.key.clone())))
             }
             Proclaim(proclaim) => self.as_leader(&proclaim.leader, |leader| Op::PutLeased {
@@ -338,6 +338,7 @@ impl<'a> Translation<'a> {
         let (member, is_active) = (NodeId(alarm.member_id), alarm.action == 1);
         let defect = match (alarm.action, alarm.alarm) {
             (0, _) => return None,
+            (1, 0) => ExpectedError::new(Code::InvalidArgument, "the alarm has no type"),
             (1, 2) => ExpectedError::new(Code::Unimplemented, "this alarm is not supported"),
             (1, _) if member.0 != 0 => ExpectedError::no_member(),
             (_, 2) => return Some(Request::CorruptionAlarm { member, is_active }),

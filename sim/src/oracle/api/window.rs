@@ -86,8 +86,7 @@ fn admitted(request: &ApiRequest) -> Admitted {
         Range(_) | RangeStream(_) | Put(_) | DeleteRange(_) | Txn(_) | Watch(_) | LeaseGrant(_)
         | LeaseRevoke(_) | LeaseKeepAlive(_) | Lock(_) | Unlock(_) | Campaign(_) | Proclaim(_)
         | Leader(_) | Observe(_) | Resign(_) => Admitted::Identified,
-        LeaseTimeToLive(_) | LeaseLeases(_) | Alarm(_) | AuthStatus(_) | UserGet(_)
-        | RoleGet(_) => Admitted::Users,
+        LeaseTimeToLive(_) | LeaseLeases(_) | Alarm(_) | UserGet(_) | RoleGet(_) => Admitted::Users,
         _ => Admitted::Administrators,
     }
 }

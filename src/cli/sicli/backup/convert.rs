@@ -38,6 +38,13 @@ pub(super) async fn run(args: &ConvertArgs, output: &Output) -> CommandResult {
     if target.exists() {
         return Err(unusable(&"it exists; name another file"));
     }
+    if target == Path::new("-") {
+        return Err(unusable(&"the result is no stream; name a file"));
+    }
+    if !place.contains("://") && !Path::new(place).exists() {
+        let text = format!("{place} does not exist: name a file or a destination of backups");
+        return Err(CommandError::usage(text));
+    }
     let (store, name, manifest);
     let (reader, bytes) = if Path::new(place).is_file() {
         file_reader(place).await?

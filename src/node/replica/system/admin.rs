@@ -1,6 +1,6 @@
 //! Administrative commands on the leader: changes of members and leadership.
 
-use std::{collections::BTreeSet, num::NonZero};
+use std::collections::BTreeSet;
 
 use super::departures::Departures;
 use crate::{
@@ -61,7 +61,7 @@ impl Admin {
             listed: LogPosition::default(),
             version_deadline_us: None,
             successor: None,
-            learners_max: options.learners_max.map_or(usize::MAX, NonZero::get),
+            learners_max: options.learners_max.unwrap_or(usize::MAX),
         }
     }
 

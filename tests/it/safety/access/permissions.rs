@@ -38,7 +38,7 @@ pub const METHODS: &[(&str, &str, Open)] = &[
     ("Authenticate", "auth/authenticate", Open::All),
     ("AuthEnable", "auth/enable", Open::Root),
     ("AuthDisable", "auth/disable", Open::Root),
-    ("AuthStatus", "auth/status", Open::Users),
+    ("AuthStatus", "auth/status", Open::Root),
     ("UserAdd", "auth/user/add", Open::Root),
     ("UserGet", "auth/user/get", Open::Root),
     ("UserList", "auth/user/list", Open::Root),
