@@ -70,8 +70,11 @@ fn apply(
     given: &GivenSetting,
     notices: &mut Notices,
 ) -> Result<Option<(&'static str, Value)>, ConfigError> {
+    // In etcd 0 stands for the default, except as a number of learners.
+    let is_default =
+        matches!(given.value, Value::Integer(..=0)) && given.setting.name != "max-learners";
     let is_refused = match given.setting.treatment {
-        Treatment::To(_) | Treatment::Capped(..) if matches!(given.value, Value::Integer(..=0)) => {
+        Treatment::To(_) | Treatment::Capped(..) if is_default => {
             return Ok(None);
         }
         Treatment::Capped(path, most) if given.value.as_integer() > Some(most) => {

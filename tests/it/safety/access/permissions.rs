@@ -20,7 +20,7 @@ pub const METHODS: &[(&str, &str, Open)] = &[
     ("LeaseRevoke", "lease/revoke", Open::Root),
     ("LeaseKeepAlive", "lease/keepalive", Open::Root),
     ("LeaseTimeToLive", "lease/timetolive", Open::Users),
-    ("LeaseLeases", "lease/leases", Open::Users),
+    ("LeaseLeases", "lease/leases", Open::Root),
     ("MemberAdd", "cluster/member/add", Open::Root),
     ("MemberRemove", "cluster/member/remove", Open::Root),
     ("MemberUpdate", "cluster/member/update", Open::Root),
