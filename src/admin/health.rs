@@ -11,6 +11,7 @@ use tonic_health::pb::{
 };
 
 use crate::{
+    api::grpc::timeout_in,
     env::{
         Clock,
         task::{Tasks, select, watch},
@@ -21,6 +22,13 @@ use crate::{
 /// Interval at which the node's state is polled for watches; the maximum delay of a change.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
+/// The longest time that a check waits for a leader with etcd's settings. etcd is serving without one, so its tools take no
+/// election or new connection into account.
+const LEADER_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// Interval at which a check looks for a leader meanwhile.
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
 /// The reported services: the whole node, and the KV service.
 const SERVICES: [&str; 2] = ["", "etcdserverpb.KV"];
 
@@ -28,6 +36,8 @@ const SERVICES: [&str; 2] = ["", "etcdserverpb.KV"];
 #[derive(Clone)]
 pub(super) struct HealthService {
     gateway: Gateway,
+    clock: Clock,
+    waits_for_leader: bool,
     stopping: watch::Receiver<bool>,
     /// The last verdict.
     latest: Arc<watch::Sender<ServingStatus>>,
@@ -38,27 +48,40 @@ pub(super) fn service(
     tasks: &mut Tasks,
     gateway: Gateway,
     clock: Clock,
+    waits_for_leader: bool,
     stopping: watch::Receiver<bool>,
 ) -> HealthServer<HealthService> {
     let service = HealthService {
         gateway,
+        clock,
+        waits_for_leader,
         stopping,
         latest: Arc::new(watch::Sender::new(ServingStatus::NotServing)),
     };
-    tasks.spawn(service.clone().poll(clock));
+    tasks.spawn(service.clone().poll());
     HealthServer::new(service)
 }
 
 impl HealthService {
-    async fn poll(mut self, clock: Clock) {
+    async fn poll(mut self) {
         let mut is_stopping = false;
         while !is_stopping {
             is_stopping = select! {
                 biased;
                 _ = self.stopping.wait_for(|stopping| *stopping) => true,
-                () = clock.sleep(POLL_INTERVAL) => false,
+                () = self.clock.sleep(POLL_INTERVAL) => false,
             };
             self.judge().await;
+        }
+    }
+
+    /// Waits until the node has a leader, for half of the client's `timeout` at most.
+    async fn await_leader(&self, timeout: Option<Duration>) {
+        let wait = timeout.map_or(LEADER_WAIT_MAX, |it| LEADER_WAIT_MAX.min(it / 2));
+        let end_us = self.clock.now_us() + wait.as_micros() as u64;
+        while !self.gateway.has_leader() && self.clock.now_us() < end_us && !*self.stopping.borrow()
+        {
+            self.clock.sleep(LEADER_POLL_INTERVAL).await;
         }
     }
 
@@ -80,6 +103,10 @@ impl Health for HealthService {
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<HealthCheckResponse>, Status> {
         check_name(request.get_ref())?;
+        if self.waits_for_leader {
+            self.await_leader(timeout_in(request.metadata().as_ref()))
+                .await;
+        }
         Ok(Response::new(encode(self.judge().await)))
     }
 

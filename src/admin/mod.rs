@@ -81,6 +81,12 @@ pub fn routes(
             gateway: gateway.clone(),
         }))
         .add_service(AuthServer::new(AuthService::new(frontend.clone())))
-        .add_service(health::service(tasks, gateway, clock, stopping));
+        .add_service(health::service(
+            tasks,
+            gateway,
+            clock,
+            frontend.answers_as_etcd,
+            stopping,
+        ));
     reflection::add_to(etcd_additions::add_to(routes, status, frontend))
 }

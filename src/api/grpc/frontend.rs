@@ -57,7 +57,8 @@ pub struct Frontend {
     /// The interval at which watches that request it receive their progress.
     pub(super) progress_interval: Duration,
     /// True if it gives etcd's answers also where programs for release 0.4 expect others.
-    pub(super) answers_as_etcd: bool,
+    #[doc(hidden)]
+    pub answers_as_etcd: bool,
     cluster: u64,
     node: NodeId,
     timeout: Duration,

@@ -4,12 +4,17 @@ use std::{
     io::{Read, Write},
     net::TcpStream,
     process::Command,
+    time::Duration,
 };
 
 use serde_json::{Value, json};
+use tonic::transport::Channel;
+use tonic_health::pb::{
+    HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient,
+};
 
 use super::{Place, Process, Site, wait_for, wait_for_page};
-use crate::support::free_addresses;
+use crate::support::{PATIENCE, free_addresses};
 
 /// Starts the only member of a cluster, and waits for etcd's line in its log.
 fn serve(site: &Site, place: &Place, flags: &str) -> Process {
@@ -262,4 +267,29 @@ fn the_term_of_three_members_rises_over_two_restores_of_one_backup() {
         sicli(&site, &places[0], "cluster transfer-leader");
         last_term = term();
     }
+}
+
+#[tokio::test]
+async fn a_health_check_waits_for_a_leader_within_its_timeout() {
+    let (site, [a, b]) = (Site::new("health"), ["a", "b"].map(Place::new));
+    let list = format!("--initial-cluster=a=http://{},b=http://{}", a.peer, b.peer);
+    let timing = "--heartbeat-interval=20 --election-timeout=200";
+    let start =
+        |place: &Place| site.start(&format!("etcd {} {list} {timing}", place.flags("http")));
+    let first = start(&a);
+    first.logged("clients");
+    let channel = Channel::from_shared(format!("http://{}", a.client)).unwrap();
+    let mut health = HealthClient::new(channel.connect_lazy());
+    let mut check = async |timeout| {
+        let mut request = tonic::Request::new(HealthCheckRequest::default());
+        request.set_timeout(timeout);
+        health.check(request).await.unwrap().into_inner().status()
+    };
+    assert_eq!(
+        check(Duration::from_secs(4)).await,
+        ServingStatus::NotServing
+    );
+    let second = start(&b);
+    second.logged("clients");
+    assert_eq!(check(PATIENCE).await, ServingStatus::Serving);
 }
