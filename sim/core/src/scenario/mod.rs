@@ -2,7 +2,7 @@
 //!
 //! 1. **Safety**: clients work while faults strike. The oracles check every event and every reply. After a disaster
 //!    the phase continues with another cluster.
-//! 2. **Healing**: the faults of a [core](self::core) end, and the others stay. The core must serve. Then all faults end.
+//! 2. **Healing**: the faults of a [core] end, and the others stay. The core must serve. Then all faults end.
 //! 3. **Liveness** ([`liveness`]): within a bound the cluster takes a write on every node and all replicas agree.
 //!    Every stream and every blocking call makes progress ([`calls`]), and the shards get their replicas ([`placement`]).
 //!    Further faults may strike the settled cluster ([`outages`]). Then it may have a [skewed load](skew), or be [idle](idle_hours).
