@@ -50,7 +50,7 @@ impl Departures {
         &mut self,
         group: &mut RaftGroup,
         proposer: &mut Proposer,
-        removed: BTreeSet<NodeId>,
+        mut removed: BTreeSet<NodeId>,
         active: &BTreeSet<NodeId>,
     ) -> Option<&'static str> {
         if removed.is_empty() {
@@ -62,6 +62,16 @@ impl Departures {
         // First: the order is at least as new as what Raft knows to be applied.
         let is_applied = self.is_applied(group);
         let placement = self.reader.with_order(|order| order.placement().clone())?;
+        // The replicas of a lost successor cannot return to the lost member that it was to replace. So that one leaves too.
+        for (id, aim) in group.raft.membership().true_learners() {
+            if let Aim::Replace(old) = aim
+                && removed.contains(&id)
+                && !active.contains(&old)
+                && (!placement.is_without(id) || placement.leaving().contains(&old))
+            {
+                removed.insert(old);
+            }
+        }
         let are_leaving = *placement.leaving() == removed;
         let have_left = removed.iter().all(|id| placement.is_without(*id));
         let is_free = placement.leaving().is_empty();
