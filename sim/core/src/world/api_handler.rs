@@ -59,6 +59,12 @@ const WATCH_DELAY_MAX: Duration = Duration::from_millis(100);
 /// The same for an observer of an election, whose node asks a quorum.
 const OBSERVER_DELAY_MAX: Duration = Duration::from_millis(200);
 
+/// Returns true if so few reads may wait in this run that a replica turns some away.
+fn has_short_read_queues() -> bool {
+    let is_small = |name| sisyphus::env::rare::bound(name, usize::MAX, 2) < usize::MAX;
+    is_small("the reads that wait") || is_small("waiting reads")
+}
+
 /// A call at its server.
 pub(super) struct CallHandler {
     pub world: Arc<World>,
@@ -265,8 +271,12 @@ impl CallHandler {
             // A lack of memory slows the reading of events.
             _ if small_memory_budget().is_some() => None,
             ApiRequest::Watch(_) if !plan.faults.iter().any(slows_nodes) => Some(WATCH_DELAY_MAX),
-            // `buggify` turns reads away.
-            ApiRequest::Observe(_) if plan.is_calm() && !plan.buggify => Some(OBSERVER_DELAY_MAX),
+            // A read that is turned away is repeated only after a pause.
+            ApiRequest::Observe(_)
+                if plan.is_calm() && !plan.buggify && !has_short_read_queues() =>
+            {
+                Some(OBSERVER_DELAY_MAX)
+            }
             _ => None,
         };
         let drive = world.drive(self.node);
