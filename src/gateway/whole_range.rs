@@ -9,9 +9,9 @@
 //!
 //! The ranges of a transaction cannot be read in pages. The state machine answers them whole, or refuses the transaction.
 
-use std::{future::ready, sync::Arc};
+use std::{future::ready, sync::Arc, time::Duration};
 
-use super::{Consistency, Gateway, ReadReply, RequestContext, SHARD, admission::refuse, validate};
+use super::{Consistency, Gateway, ReadReply, RequestContext, SHARD, admission::give_up, validate};
 use crate::{
     GatewayError, GatewayResult,
     env::{
@@ -237,12 +237,13 @@ impl Gateway {
     }
 
     async fn room_to_join(&self, context: &RequestContext) -> GatewayResult<OwnedSemaphorePermit> {
+        let patience = self.remaining(context);
         let room = self.whole_ranges.0.clone().acquire_owned();
         let room = self.wait_for_room(room, context).await?;
         // Joined ranges outgrow the memory that their first pages have reserved.
         while self.admission.budget().is_overdrawn() {
             if !self.pause(context).await {
-                return Err(too_many_ranges());
+                return Err(too_many_ranges(patience));
             }
         }
         Ok(room.expect("the semaphore is never closed"))
@@ -253,8 +254,9 @@ impl Gateway {
         room: impl Future<Output = T>,
         context: &RequestContext,
     ) -> GatewayResult<T> {
-        let room = timeout(self.remaining(context), room).await;
-        room.map_err(|_| too_many_ranges())
+        let patience = self.remaining(context);
+        let room = timeout(patience, room).await;
+        room.map_err(|_| too_many_ranges(patience))
     }
 
     /// Returns true if all members answer the ranges of a transaction whole, and can sort them.
@@ -312,8 +314,11 @@ async fn sort<T: Send + 'static, O: Future<Output = GatewayResult>>(
     Ok(result.await.expect("the work has ended")?)
 }
 
-fn too_many_ranges() -> GatewayError {
-    refuse("too many large ranges are being read: read them in pages")
+fn too_many_ranges(waited: Duration) -> GatewayError {
+    give_up(
+        waited,
+        "too many large ranges are being read: read them in pages",
+    )
 }
 
 /// Returns the size of the keys and values of a page.

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::{
     Gateway, RequestContext, SHARD,
-    admission::refuse,
+    admission::give_up,
     shards::{in_shard, mismatched_reply},
     validate,
 };
@@ -126,8 +126,10 @@ impl Gateway {
         validate::command(&command, &self.limits)?;
         let (began_us, mut attempts) = (self.clock.now_us(), 0);
         let admission = self.large_writes.admit(command.len(), began_us);
-        let Ok(_admission) = timeout(self.remaining(context), admission).await else {
-            return Err(refuse(
+        let patience = self.remaining(context);
+        let Ok(_admission) = timeout(patience, admission).await else {
+            return Err(give_up(
+                patience,
                 "too many large writes are in progress: send fewer at a time",
             ));
         };

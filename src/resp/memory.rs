@@ -12,7 +12,7 @@ use crate::{
         rare,
         task::{OwnedSemaphorePermit, Semaphore, select, timeout},
     },
-    gateway::{GatewayResult, admission::refuse},
+    gateway::{GatewayResult, admission::give_up},
 };
 
 /// The memory that needs no reservation, in bytes. So small commands never wait for large ones.
@@ -132,7 +132,7 @@ impl Reservation {
         timeout(patience, wait).await.map_err(|_| {
             let reason =
                 "the node has no memory for it now: retry, or raise `limits.message_bytes_max`";
-            refuse(reason)
+            give_up(patience, reason)
         })
     }
 

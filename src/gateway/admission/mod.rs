@@ -44,6 +44,7 @@ mod turns;
 use std::{
     fmt,
     sync::{Arc, atomic::AtomicU64},
+    time::Duration,
 };
 
 use self::{
@@ -70,6 +71,9 @@ pub(crate) use self::{
     pool::{FairPool, Grant},
     reads::{is_large, page_bytes, read_for_client, results_bytes},
 };
+
+/// The shortest wait that shows an overload. A request that gives up earlier had little time left.
+const OVERLOAD_WAIT: Duration = Duration::from_secs(1);
 
 /// The admission of the clients of a node. Clones share it.
 #[derive(Clone)]
@@ -121,8 +125,12 @@ impl fmt::Debug for ClientAdmission {
     }
 }
 
-/// Counts that the present request is refused for this reason because of the load, and returns its error.
-pub fn refuse(reason: &str) -> GatewayError {
+/// Returns the error of the present request, whose deadline has come while it `waited` for this reason. After a long wait it
+/// counts as refused because of the load; after a short one it has only timed out.
+pub fn give_up(waited: Duration, reason: &'static str) -> GatewayError {
+    if waited < OVERLOAD_WAIT {
+        return GatewayError::Unavailable(reason.into());
+    }
     AdmittedRequest::current().map_or_else(|| overloaded(reason), |it| it.account().refuse(reason))
 }
 

@@ -12,7 +12,7 @@ use std::{
 
 use super::{
     AdmittedRequest, ClientAccount, UNCOUNTED_BYTES, WorkClass, account::MemoryKind,
-    fair_queue::QueueKind, pool::FairPool,
+    fair_queue::QueueKind, give_up, pool::FairPool,
 };
 use crate::{
     Gateway, GatewayResult, RequestContext,
@@ -167,7 +167,7 @@ impl AdmittedRequest {
             *self.reserved.lock() = Some(memory);
         };
         let reserved = timeout(patience, wait).await;
-        reserved.map_err(|_| account.refuse(NO_MEMORY))
+        reserved.map_err(|_| give_up(patience, NO_MEMORY))
     }
 
     /// Returns the memory that a read waits for before its first attempt; `None` if it need not.

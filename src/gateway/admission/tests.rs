@@ -47,6 +47,17 @@ fn is_closed(account: &ClientAccount) -> bool {
 }
 
 #[test]
+fn a_request_that_had_little_time_to_wait_times_out_and_shows_no_overload() {
+    let is_overload = |waited_ms| match give_up(Duration::from_millis(waited_ms), NO_MEMORY) {
+        GatewayError::Unavailable(reason) => matches!(reason, Reason::Overload(_)),
+        other => panic!("{other}"),
+    };
+    assert!(!is_overload(0));
+    assert!(!is_overload(300));
+    assert!(is_overload(4_000));
+}
+
+#[test]
 fn a_calm_connection_is_served_beside_one_that_has_taken_the_allowance() {
     let (admission, _backstop) = guarded();
     let (greedy, calm) = (connect(&admission, 1), connect(&admission, 2));

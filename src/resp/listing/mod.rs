@@ -17,7 +17,7 @@ use crate::{
     database::numbered_keys,
     env::{Pace, rare, task::timeout},
     frame::{Fallible, OK, RespFrame, error, syntax_error},
-    gateway::{RequestContext, admission::refuse},
+    gateway::{RequestContext, admission::give_up},
     glob,
     machine::{KeyRange, KeyValue, Op, Request, Txn},
     memory::Reservation,
@@ -103,7 +103,12 @@ impl Listing<'_> {
                 }
                 ListingStop::LacksTurn => {
                     let taken = timeout(remaining, self.server.listing_turn.acquire()).await;
-                    let busy = |_| refuse("too many calls of KEYS are in progress: use SCAN");
+                    let busy = |_| {
+                        give_up(
+                            remaining,
+                            "too many calls of KEYS are in progress: use SCAN",
+                        )
+                    };
                     turn = Some(taken.map_err(busy)?);
                     context = gateway.context(patience).for_caller(context.caller);
                 }

@@ -154,15 +154,15 @@ async fn without_memory_resource_exhausted_means_no_effect() {
     };
     let mut unread = send(RANGE, &[], framing::encode(&range()).unwrap()).await;
     unread.accepted().await.unwrap();
-    // A read waits for memory until its deadline.
-    let mut read = send(
-        RANGE,
-        &[("grpc-timeout", "500m")],
-        framing::encode(&range()).unwrap(),
-    )
-    .await;
-    let refused = read.next::<RangeResponse>().await.unwrap_err();
-    assert_eq!(refused.code(), Code::ResourceExhausted);
+    // A read waits for memory until its deadline. Only a long wait shows an overload.
+    for (deadline, code) in [
+        (&[("grpc-timeout", "200m")], Code::Unavailable),
+        (&[("grpc-timeout", "1500m")], Code::ResourceExhausted),
+    ] {
+        let mut read = send(RANGE, deadline, framing::encode(&range()).unwrap()).await;
+        let refused = read.next::<RangeResponse>().await.unwrap_err();
+        assert_eq!(refused.code(), code);
+    }
     let replace = PutRequest {
         prev_kv: true,
         ..put(b"new".to_vec())
