@@ -164,9 +164,10 @@ impl Gateway {
     /// Creates the gateway of `host`. Deadlines are measured with `clock`.
     pub fn new(host: Node, clock: Clock, limits: Limits) -> Gateway {
         let message_bytes = rare::bound("the memory for messages", limits.message_bytes_max, 256);
+        let request_timeout = Duration::from_millis(limits.request_timeout_ms);
         Gateway {
             host,
-            admission: ClientAdmission::new(message_bytes, clock.clone()),
+            admission: ClientAdmission::new(message_bytes, request_timeout, clock.clone()),
             large_writes: LargeWrites::default(),
             large_replies: Recurrence::default(),
             lease_limit: LeaseLimit::default(),

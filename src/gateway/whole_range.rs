@@ -11,12 +11,14 @@
 
 use std::{future::ready, sync::Arc, time::Duration};
 
-use super::{Consistency, Gateway, ReadReply, RequestContext, SHARD, admission::give_up, validate};
+use super::{
+    Consistency, Gateway, ReadReply, RequestContext, SHARD, admission::wait_within, validate,
+};
 use crate::{
     GatewayError, GatewayResult,
     env::{
         rare,
-        task::{OwnedSemaphorePermit, Semaphore, oneshot, timeout},
+        task::{OwnedSemaphorePermit, Semaphore, oneshot},
     },
     machine::{KeyValue, Op, Query, RangeEnd, Refusal, Selection, Selector, SortBy, Txn, since},
     types::key_after,
@@ -237,16 +239,16 @@ impl Gateway {
     }
 
     async fn room_to_join(&self, context: &RequestContext) -> GatewayResult<OwnedSemaphorePermit> {
-        let patience = self.remaining(context);
-        let room = self.whole_ranges.0.clone().acquire_owned();
-        let room = self.wait_for_room(room, context).await?;
-        // Joined ranges outgrow the memory that their first pages have reserved.
-        while self.admission.budget().is_overdrawn() {
-            if !self.pause(context).await {
-                return Err(too_many_ranges(patience));
+        let room = async {
+            let room = self.whole_ranges.0.clone().acquire_owned().await;
+            // Joined ranges outgrow the memory that their first pages have reserved.
+            while self.admission.budget().is_overdrawn() {
+                let tick = Duration::from_millis(self.limits.tick_ms);
+                self.clock.sleep(tick).await;
             }
-        }
-        Ok(room.expect("the semaphore is never closed"))
+            room.expect("the semaphore is never closed")
+        };
+        self.wait_for_room(room, context).await
     }
 
     async fn wait_for_room<T>(
@@ -254,9 +256,8 @@ impl Gateway {
         room: impl Future<Output = T>,
         context: &RequestContext,
     ) -> GatewayResult<T> {
-        let patience = self.remaining(context);
-        let room = timeout(patience, room).await;
-        room.map_err(|_| too_many_ranges(patience))
+        let reason = "too many large ranges are being read: read them in pages";
+        wait_within(self.remaining(context), reason, room).await
     }
 
     /// Returns true if all members answer the ranges of a transaction whole, and can sort them.
@@ -312,13 +313,6 @@ async fn sort<T: Send + 'static, O: Future<Output = GatewayResult>>(
     let (done, result) = oneshot::channel();
     offload(Box::new(move || drop(done.send(work())))).await?;
     Ok(result.await.expect("the work has ended")?)
-}
-
-fn too_many_ranges(waited: Duration) -> GatewayError {
-    give_up(
-        waited,
-        "too many large ranges are being read: read them in pages",
-    )
 }
 
 /// Returns the size of the keys and values of a page.

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::{
     Gateway, RequestContext, SHARD,
-    admission::give_up,
+    admission::wait_within,
     shards::{in_shard, mismatched_reply},
     validate,
 };
@@ -126,13 +126,8 @@ impl Gateway {
         validate::command(&command, &self.limits)?;
         let (began_us, mut attempts) = (self.clock.now_us(), 0);
         let admission = self.large_writes.admit(command.len(), began_us);
-        let patience = self.remaining(context);
-        let Ok(_admission) = timeout(patience, admission).await else {
-            return Err(give_up(
-                patience,
-                "too many large writes are in progress: send fewer at a time",
-            ));
-        };
+        let reason = "too many large writes are in progress: send fewer at a time";
+        let _admission = wait_within(self.remaining(context), reason, admission).await?;
         // The reason why an earlier attempt may have had an effect.
         let mut doubt = None;
         loop {

@@ -10,9 +10,9 @@ use async_trait::async_trait;
 use crate::{
     env::{
         rare,
-        task::{OwnedSemaphorePermit, Semaphore, select, timeout},
+        task::{OwnedSemaphorePermit, Semaphore, select},
     },
-    gateway::{GatewayResult, admission::give_up},
+    gateway::{GatewayResult, admission::wait_within},
 };
 
 /// The memory that needs no reservation, in bytes. So small commands never wait for large ones.
@@ -129,11 +129,9 @@ impl Reservation {
                 }
             }
         };
-        timeout(patience, wait).await.map_err(|_| {
-            let reason =
-                "the node has no memory for it now: retry, or raise `limits.message_bytes_max`";
-            give_up(patience, reason)
-        })
+        let reason =
+            "the node has no memory for it now: retry, or raise `limits.message_bytes_max`";
+        wait_within(patience, reason, wait).await
     }
 
     /// Returns the memory that so many bytes do not need.

@@ -232,7 +232,7 @@ impl Ports<'_> {
         connections: usize,
         handler: SharedHandler,
     ) -> ServerPort {
-        let admission = ClientAdmission::new(SMALL_BUDGET, self.clock.clone());
+        let admission = ClientAdmission::new(SMALL_BUDGET, self.body_timeout(), self.clock.clone());
         ServerPort {
             name,
             tls: None,

@@ -51,9 +51,12 @@ use self::{
     account::Accounts, allowance::Allowance, load::LoadWindows, reads::LargeReads, turns::Turns,
 };
 use crate::{
-    GatewayError,
+    GatewayError, GatewayResult,
     cluster::Reason,
-    env::{Clock, task::Semaphore},
+    env::{
+        Clock,
+        task::{Semaphore, timeout},
+    },
 };
 
 pub use self::{
@@ -75,12 +78,17 @@ pub(crate) use self::{
 /// The shortest wait that shows an overload. A request that gives up earlier had little time left.
 const OVERLOAD_WAIT: Duration = Duration::from_secs(1);
 
+/// The part of a short request timeout, as a divisor, that shows one too.
+const OVERLOAD_PART: u32 = 5;
+
 /// The admission of the clients of a node. Clones share it.
 #[derive(Clone)]
 pub struct ClientAdmission(Arc<AdmissionState>);
 
 struct AdmissionState {
     clock: Clock,
+    /// The shortest wait that shows an overload.
+    overload_wait: Duration,
     turns: Turns,
     budget: MemoryBudget,
     allowance: Allowance,
@@ -96,10 +104,11 @@ struct AdmissionState {
 }
 
 impl ClientAdmission {
-    /// Creates an admission with so much memory for large messages. All else has no limit until the node
-    /// [guards its memory](crate::Gateway::guard_memory).
-    pub fn new(message_bytes: usize, clock: Clock) -> ClientAdmission {
+    /// Creates an admission with so much memory for large messages, for requests with this usual timeout. All else has no limit until
+    /// the node [guards its memory](crate::Gateway::guard_memory).
+    pub fn new(message_bytes: usize, request_timeout: Duration, clock: Clock) -> ClientAdmission {
         ClientAdmission(Arc::new(AdmissionState {
+            overload_wait: OVERLOAD_WAIT.min(request_timeout / OVERLOAD_PART),
             turns: Turns::default(),
             budget: MemoryBudget::new(message_bytes),
             allowance: Allowance::default(),
@@ -125,13 +134,21 @@ impl fmt::Debug for ClientAdmission {
     }
 }
 
-/// Returns the error of the present request, whose deadline has come while it `waited` for this reason. After a long wait it
-/// counts as refused because of the load; after a short one it has only timed out.
-pub fn give_up(waited: Duration, reason: &'static str) -> GatewayError {
-    if waited < OVERLOAD_WAIT {
-        return GatewayError::Unavailable(reason.into());
-    }
-    AdmittedRequest::current().map_or_else(|| overloaded(reason), |it| it.account().refuse(reason))
+/// Has the present request wait for a resource, which is scarce for this reason. Errors: `patience` has run out. After a long wait
+/// the request counts as refused because of the load; after a short one it has only timed out.
+pub async fn wait_within<T>(
+    patience: Duration,
+    reason: &'static str,
+    resource: impl Future<Output = T>,
+) -> GatewayResult<T> {
+    let waited = timeout(patience, resource).await;
+    waited.map_err(|_| match AdmittedRequest::current() {
+        Some(request) if patience >= request.account().admission.0.overload_wait => {
+            request.account().refuse(reason)
+        }
+        None if patience >= OVERLOAD_WAIT => overloaded(reason),
+        _ => GatewayError::Unavailable(reason.into()),
+    })
 }
 
 /// Returns the error of a request that is refused for this reason because of the load.

@@ -12,7 +12,7 @@ use std::{
 
 use super::{
     AdmittedRequest, ClientAccount, UNCOUNTED_BYTES, WorkClass, account::MemoryKind,
-    fair_queue::QueueKind, give_up, pool::FairPool,
+    fair_queue::QueueKind, pool::FairPool, wait_within,
 };
 use crate::{
     Gateway, GatewayResult, RequestContext,
@@ -166,8 +166,7 @@ impl AdmittedRequest {
             }
             *self.reserved.lock() = Some(memory);
         };
-        let reserved = timeout(patience, wait).await;
-        reserved.map_err(|_| give_up(patience, NO_MEMORY))
+        wait_within(patience, NO_MEMORY, wait).await
     }
 
     /// Returns the memory that a read waits for before its first attempt; `None` if it need not.

@@ -22,7 +22,7 @@ const BUDGET: u64 = 256 << 20;
 
 /// A node with a budget, of which the process uses half.
 fn guarded() -> (ClientAdmission, Backstop) {
-    let admission = ClientAdmission::new(32 * MIB, Clock::system());
+    let admission = ClientAdmission::new(32 * MIB, Duration::from_secs(5), Clock::system());
     let mut backstop = Backstop::new(admission.clone(), BUDGET);
     backstop.observe(BUDGET / 2, 0);
     (admission, backstop)
@@ -48,13 +48,19 @@ fn is_closed(account: &ClientAccount) -> bool {
 
 #[test]
 fn a_request_that_had_little_time_to_wait_times_out_and_shows_no_overload() {
-    let is_overload = |waited_ms| match give_up(Duration::from_millis(waited_ms), NO_MEMORY) {
-        GatewayError::Unavailable(reason) => matches!(reason, Reason::Overload(_)),
-        other => panic!("{other}"),
+    let is_overload = |patience_ms| {
+        let admission = ClientAdmission::new(MIB, Duration::from_millis(100), Clock::system());
+        let request = connect(&admission, 1).begin(|| WorkClass::Usual).unwrap();
+        let never = std::future::pending::<()>();
+        let wait = wait_within(Duration::from_millis(patience_ms), NO_MEMORY, never);
+        match block_on(request.scope(wait)) {
+            Err(GatewayError::Unavailable(reason)) => matches!(reason, Reason::Overload(_)),
+            other => panic!("{other:?}"),
+        }
     };
     assert!(!is_overload(0));
-    assert!(!is_overload(300));
-    assert!(is_overload(4_000));
+    assert!(!is_overload(19));
+    assert!(is_overload(20), "a fifth of the node's timeout");
 }
 
 #[test]

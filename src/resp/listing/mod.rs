@@ -17,7 +17,7 @@ use crate::{
     database::numbered_keys,
     env::{Pace, rare, task::timeout},
     frame::{Fallible, OK, RespFrame, error, syntax_error},
-    gateway::{RequestContext, admission::give_up},
+    gateway::{RequestContext, admission::wait_within},
     glob,
     machine::{KeyRange, KeyValue, Op, Request, Txn},
     memory::Reservation,
@@ -102,14 +102,9 @@ impl Listing<'_> {
                     (self.memory.cover(self.held_bytes + 2 * bytes, remaining)).await?;
                 }
                 ListingStop::LacksTurn => {
-                    let taken = timeout(remaining, self.server.listing_turn.acquire()).await;
-                    let busy = |_| {
-                        give_up(
-                            remaining,
-                            "too many calls of KEYS are in progress: use SCAN",
-                        )
-                    };
-                    turn = Some(taken.map_err(busy)?);
+                    let reason = "too many calls of KEYS are in progress: use SCAN";
+                    let taken = wait_within(remaining, reason, self.server.listing_turn.acquire());
+                    turn = Some(taken.await?);
                     context = gateway.context(patience).for_caller(context.caller);
                 }
             }

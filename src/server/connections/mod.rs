@@ -78,7 +78,7 @@ pub(super) use self::{
     http2::Http2Settings,
     oversized::NodeMemory,
     request_body::{BodyRules, RequestBody},
-    reservation::{HeldResponse, RequestMemory},
+    reservation::{HeldResponse, NO_REQUEST_MEMORY, RequestMemory},
     resp::RespPort,
     response_body::{is_plain_read, no_memory_for_response, trailers},
 };

@@ -17,9 +17,13 @@ use crate::{
     env::task::{OwnedSemaphorePermit, Semaphore, Tasks, oneshot, timeout},
     gateway::{
         GatewayError, GatewayResult,
-        admission::{AdmittedRequest, UsedMemory},
+        admission::{AdmittedRequest, UsedMemory, wait_within},
     },
 };
+
+/// The reason for the refusal of a request whose data find no memory.
+pub const NO_REQUEST_MEMORY: &str =
+    "no memory for the request: retry, or raise `limits.message_bytes_max`";
 
 /// The longest wait of a watch for memory. It is long, because all watchers of a large revision take turns.
 const WATCH_WAIT: Duration = Duration::from_secs(60);
@@ -104,13 +108,14 @@ impl RequestMemory {
         self.0.admitted.receive(bytes, window_bytes)
     }
 
-    /// Waits for the memory of the request's data. False if it is not available within `wait`.
-    pub async fn take(&self, bytes: usize, wait: Duration) -> bool {
-        let Ok(memory) = timeout(wait, self.0.connection.take_memory(bytes)).await else {
-            return false;
-        };
+    /// Waits for the memory of the request's data. Errors: it is not available within `patience`.
+    pub async fn take(&self, bytes: usize, patience: Duration) -> GatewayResult {
+        let memory = self.0.connection.take_memory(bytes);
+        let taken = wait_within(patience, NO_REQUEST_MEMORY, memory);
+        // The body of a request is read by the task of its connection.
+        let memory = self.0.admitted.clone().scope(taken).await?;
         self.0.keep_request(memory);
-        true
+        Ok(())
     }
 
     /// Raises the memory of the request's data to `bytes`. False if they are not available now; `None` if it has none yet.

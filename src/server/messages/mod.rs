@@ -29,7 +29,7 @@ pub(super) use self::{
     fields::{DESCRIPTORS, fields_max},
     reader::{AdmittedMessage, MessageReader},
 };
-use super::connections::{RequestMemory, UNCOUNTED_BYTES};
+use super::connections::{NO_REQUEST_MEMORY, RequestMemory, UNCOUNTED_BYTES};
 use crate::{
     api::{
         access::Need,
@@ -37,7 +37,7 @@ use crate::{
         etcd::not_done,
         grpc::{credentials_in, errors},
     },
-    gateway::Gateway,
+    gateway::{Gateway, GatewayResult},
 };
 
 /// The maximum number of conditions and operations in a transaction with all its nested ones, unless a single one may have
@@ -114,27 +114,25 @@ impl MessageAdmission {
         if bytes <= UNCOUNTED_BYTES {
             return Ok(());
         }
-        let is_charged = match self.memory.try_grow(bytes) {
-            Some(has_grown) => has_grown,
-            None => Box::pin(self.take_first(bytes)).await?,
-        };
-        if is_charged {
-            return Ok(());
+        match self.memory.try_grow(bytes) {
+            Some(true) => Ok(()),
+            Some(false) => {
+                let account = self.memory.admitted().account();
+                Err(errors::of_request(account.refuse(NO_REQUEST_MEMORY)))
+            }
+            None => Box::pin(self.take_first(bytes))
+                .await
+                .map_err(errors::of_request),
         }
-        let reason = "no memory for the request: retry, or raise `limits.message_bytes_max`";
-        Err(errors::of_request(
-            self.memory.admitted().account().refuse(reason),
-        ))
     }
 
-    /// Waits for the first memory of the request. False if it is not available in time. Errors: the caller has not logged
-    /// in.
-    async fn take_first(&self, bytes: usize) -> Result<bool, Status> {
+    /// Waits for the first memory of the request. Errors: the caller has not logged in, or the memory is not available in time.
+    async fn take_first(&self, bytes: usize) -> GatewayResult {
         let MessageRules { gateway, auth, .. } = &*self.rules;
         let context = gateway.context(self.rules.timeout());
         let admitted = Need::Keys.admit((gateway, auth), &self.credentials, context);
-        let context = admitted.await.map_err(errors::of_request)?;
-        Ok(self.memory.take(bytes, gateway.remaining(&context)).await)
+        let context = admitted.await?;
+        self.memory.take(bytes, gateway.remaining(&context)).await
     }
 }
 
