@@ -36,6 +36,7 @@ mod comparison;
 pub(crate) mod consistency_check;
 pub(crate) mod log_loss;
 mod replacement;
+mod successors;
 pub(crate) mod verification;
 
 pub(crate) use consistency_check::ConsistencyCheck;

@@ -4,7 +4,7 @@
 //! has its state replaced by a snapshot from the leader:
 //!
 //! 1. If it leads, it transfers its leadership: first to the most suitable voter, then to each in turn. The successor
-//!    may be damaged too, and would always pass it back.
+//!    may be damaged too, and would always pass it back ([`Successors`]).
 //! 2. When another node leads, it is marked in the data directory, and starts again (`data_dir/repair_marks`).
 //! 3. It starts with its log and an empty state machine, and requests a snapshot from the leader. Until that is
 //!    installed it votes and acknowledges entries, but applies none, accepts no requests as a leader, and serves
@@ -12,6 +12,7 @@
 //!
 //! A node that is the only voter continues with what it can read, and stops at an entry that it cannot apply.
 
+use super::successors::Successors;
 use crate::{
     env::{
         rare,
@@ -25,7 +26,7 @@ use crate::{
         replica::{applier::ApplierJob, group::RaftGroup, inputs::StageCompletion},
     },
     rpc::PeerBody,
-    types::{NodeId, ShardId},
+    types::ShardId,
 };
 
 /// Reports that a task has failed to read the whole state for a `purpose`. Unless the next read may succeed, the state is damaged:
@@ -55,8 +56,8 @@ pub(crate) struct StateDamage {
     found: Option<FailureReason>,
     /// The number of ticks until the snapshot is requested again.
     request_in: u32,
-    /// The voter to which this replica last transferred its leadership because of the damage.
-    successor: Option<NodeId>,
+    /// The voters to which this replica has transferred its leadership because of the damage.
+    successors: Successors,
 }
 
 impl StateDamage {
@@ -67,7 +68,7 @@ impl StateDamage {
             found: replaces.clone().map(Into::into),
             reason: watch::Sender::new(replaces),
             request_in: 0,
-            successor: None,
+            successors: Successors::default(),
         }
     }
 
@@ -86,7 +87,7 @@ impl StateDamage {
             );
             self.reason.send_replace(None);
             self.found = None;
-            self.successor = None;
+            self.successors = Successors::default();
         }
     }
 
@@ -116,6 +117,7 @@ impl StateDamage {
             }
             return;
         };
+        (self.successors).tick(group.raft.leader(), group.limits.election_ticks);
         if group.is_leader() {
             if !group.raft.is_transferring_leadership() {
                 self.transfer_to_next_voter(group);
@@ -140,10 +142,11 @@ impl StateDamage {
     fn transfer_to_next_voter(&mut self, group: &mut RaftGroup) {
         let voters = group.raft.membership().voters.iter().copied();
         let others = voters.filter(|id| *id != group.outbox.node);
-        let last = self.successor;
-        let next = last.and_then(|last| others.min_by_key(|id| (*id <= last, *id)));
-        if let Ok(to) = group.raft.transfer_leadership(next) {
-            self.successor = Some(to);
+        let next = self.successors.next(others);
+        if (next.is_some() || self.successors.is_empty())
+            && let Ok(to) = group.raft.transfer_leadership(next)
+        {
+            self.successors.asked(to);
         }
     }
 }

@@ -1,0 +1,89 @@
+//! The order in which a leader with a damaged state asks the other voters to succeed it.
+//!
+//! A voter that takes over and passes the leadership back is probably damaged too. It is asked again only after a pause that doubles,
+//! because each election adds an entry to a log that no damaged replica can truncate. The other voters are asked without a pause.
+
+use std::collections::BTreeMap;
+
+use crate::{env::rare, types::NodeId};
+
+/// The number of times that the pause doubles.
+const DOUBLINGS_MAX: usize = 6;
+
+/// The voters that were asked.
+#[derive(Debug, Default)]
+pub(super) struct Successors {
+    /// The last one.
+    last: Option<NodeId>,
+    /// True until that one leads.
+    is_awaited: bool,
+    /// Those that have taken over.
+    former: BTreeMap<NodeId, FormerSuccessor>,
+}
+
+/// A voter that has taken over.
+#[derive(Debug, Default)]
+struct FormerSuccessor {
+    /// The number of times that it did.
+    turns: usize,
+    /// The number of ticks until it may be asked again.
+    pause_ticks: u32,
+}
+
+impl Successors {
+    /// Returns true if no voter was asked yet.
+    pub fn is_empty(&self) -> bool {
+        self.last.is_none()
+    }
+
+    /// Returns the one of `voters` whose turn it is. `None` before the first one was asked, or while all have a pause.
+    pub fn next(&self, voters: impl Iterator<Item = NodeId>) -> Option<NodeId> {
+        let last = self.last?;
+        let is_due = |id: &NodeId| self.former.get(id).is_none_or(|it| it.pause_ticks == 0);
+        voters.filter(is_due).min_by_key(|id| (*id <= last, *id))
+    }
+
+    /// Records that a transfer to `voter` has begun.
+    pub fn asked(&mut self, voter: NodeId) {
+        self.last = Some(voter);
+        self.is_awaited = true;
+    }
+
+    /// Counts a tick under this leader.
+    pub fn tick(&mut self, leader: Option<NodeId>, election_ticks: u32) {
+        for former in self.former.values_mut() {
+            former.pause_ticks = former.pause_ticks.saturating_sub(1);
+        }
+        if let Some(leader) = leader.filter(|_| self.is_awaited && leader == self.last) {
+            self.is_awaited = false;
+            let former = self.former.entry(leader).or_default();
+            let doublings_max = rare::bound("doublings for a successor", DOUBLINGS_MAX, 4);
+            former.pause_ticks =
+                election_ticks.saturating_mul(1 << former.turns.min(doublings_max));
+            former.turns += 1;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_voter_that_passes_leadership_back_waits_longer_each_time_and_delays_no_other() {
+        let mut successors = Successors::default();
+        let next = |successors: &Successors, voters: &[u64]| {
+            successors.next(voters.iter().copied().map(NodeId))
+        };
+        for pause_ticks in [10, 20, 40] {
+            successors.asked(NodeId(2));
+            for _ in 0..pause_ticks {
+                successors.tick(Some(NodeId(2)), 10);
+                assert_eq!(next(&successors, &[2]), None);
+                assert_eq!(next(&successors, &[2, 3]), Some(NodeId(3)));
+            }
+            successors.tick(Some(NodeId(1)), 10);
+            assert_eq!(next(&successors, &[2]), Some(NodeId(2)));
+        }
+    }
+}
