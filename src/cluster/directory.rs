@@ -16,7 +16,7 @@ use super::{
     processes::{AcceptedProcesses, MemberProcess},
 };
 use crate::{
-    env::{Clock, LogLimit, task::watch},
+    env::{Clock, LogLimit, rare, task::watch},
     types::{Endpoint, NodeId, Scheme},
 };
 
@@ -337,7 +337,8 @@ impl Directory {
         if rejected.get(&from).is_some_and(|last| last == reason) {
             return;
         }
-        if rejected.len() < REJECTED_MAX || rejected.contains_key(&from) {
+        let rejected_max = rare::bound("remembered rejections", REJECTED_MAX, 1);
+        if rejected.len() < rejected_max || rejected.contains_key(&from) {
             rejected.insert(from, reason.to_owned());
         }
         if let Some(suppressed) = self.shared.warnings.permit() {

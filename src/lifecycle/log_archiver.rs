@@ -74,7 +74,9 @@ impl LogArchiver {
     /// Archives the log as long as the node runs.
     pub async fn run(self) {
         let segments = rare::bound("segments per backup", SEGMENTS_PER_BACKUP_MIN, 1) as u64;
-        let pause_ms = (self.backups.schedule.every_ms / segments).clamp(50, SEGMENT_MS_MAX);
+        let segment_ms_max =
+            rare::bound("the time between two segments", SEGMENT_MS_MAX as usize, 50) as u64;
+        let pause_ms = (self.backups.schedule.every_ms / segments).clamp(50, segment_ms_max);
         let pause = Duration::from_millis(pause_ms);
         let mut open = None;
         loop {

@@ -82,8 +82,10 @@ impl ScheduledBackups {
         let every_ms = self.schedule.every_ms;
         let checks = rare::bound("checks per backup", CHECKS_PER_BACKUP, 1) as u64;
         let first_retry_ms = rare::bound("backup retry", RETRY_MS_MIN, 10) as u64;
-        let retry_ms_max = (every_ms / checks).clamp(50, RETRY_MS_MAX);
-        let pause_ms = retry_ms_max.min(CHECK_MS_MAX);
+        let longest_retry_ms = rare::bound("longest backup retry", RETRY_MS_MAX as usize, 50);
+        let longest_check_ms = rare::bound("longest backup check", CHECK_MS_MAX as usize, 50);
+        let retry_ms_max = (every_ms / checks).clamp(50, longest_retry_ms as u64);
+        let pause_ms = retry_ms_max.min(longest_check_ms as u64);
         // After a failure, nothing is taken over from earlier backups, which may be the reason.
         let (mut full, mut retry_ms) = (false, first_retry_ms);
         loop {

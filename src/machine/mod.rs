@@ -90,7 +90,7 @@ pub use kv::change_counts::ChangeCounts;
 pub use kv::scan_turns::ScanTurn;
 pub use kv::selection::{Selection, Selector, SortBy};
 #[doc(hidden)]
-pub use kv::sequence::SEQUENCE_WRITES_MAX;
+pub use kv::sequence::{SEQUENCE_WRITES_MAX, sequence_writes_max};
 #[doc(hidden)]
 pub use lease::deadlines::{Expiry, ExportedLeases, expiry_of, exported_lease_id};
 pub use lease::leases::{GrantedLease, LeaseChange};

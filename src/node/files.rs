@@ -2,6 +2,7 @@
 
 use std::{io::ErrorKind, sync::Arc};
 
+use crate::env::rare;
 use crate::env::{Disk, DiskError, DiskResult, read_past_bad_sectors};
 
 /// The directory of the Raft log.
@@ -50,7 +51,8 @@ pub(crate) async fn read_mark(disk: &Arc<dyn Disk>, name: &str) -> DiskResult<Op
         Err(error) if is_absent(&error) => return Ok(None),
         opened => opened?,
     };
-    let bytes = read_past_bad_sectors(file.as_ref(), 0, REASON_BYTES_MAX).await?;
+    let reason_bytes_max = rare::bound("the length of a reason", REASON_BYTES_MAX, 16);
+    let bytes = read_past_bad_sectors(file.as_ref(), 0, reason_bytes_max).await?;
     Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
 }
 

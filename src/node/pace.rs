@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use crate::env::rare;
 use crate::env::{Clock, RateLimiter, task::yield_now};
 
 /// After each piece the work pauses for a multiple of the time that this took, including the time that other tasks waited
@@ -37,7 +38,12 @@ impl ScanPace {
     pub async fn rest(&self, began_us: u64, bytes: usize) {
         yield_now().await;
         let took = Duration::from_micros(self.clock.now_us() - began_us);
-        let rest = (took * REST_SHARE).min(REST_MAX);
+        let rest_max = rare::interval(
+            "the pause of background reads",
+            REST_MAX,
+            Duration::from_millis(1),
+        );
+        let rest = (took * REST_SHARE).min(rest_max);
         if rest >= REST_MIN {
             self.clock.sleep(rest).await;
         }

@@ -200,7 +200,12 @@ pub(super) fn client_timeout(metadata: &MetadataMap) -> Option<Duration> {
 /// Does the same for the headers of a call.
 pub fn timeout_in(headers: &HeaderMap) -> Option<Duration> {
     let asked = parse_timeout(find(headers, "grpc-timeout")?.to_str().ok()?)?;
-    Some(asked - (asked / RESPONSE_SHARE).min(RESPONSE_TIME_MAX))
+    let response_time_max = rare::interval(
+        "the time for a response",
+        RESPONSE_TIME_MAX,
+        Duration::from_millis(5),
+    );
+    Some(asked - (asked / RESPONSE_SHARE).min(response_time_max))
 }
 
 /// Returns the value of a name in lower case. A request has few headers, and comparing them all costs less than parsing

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 
 use super::{ClientAccount, ClientAdmission};
+use crate::env::rare;
 
 /// The length of a window in microseconds.
 const WINDOW_US: u64 = 30_000_000;
@@ -105,8 +106,9 @@ struct LoadTable(BTreeMap<String, ClientLoad>);
 
 impl LoadTable {
     fn add(&mut self, name: String, load: &ClientLoad) {
-        if self.0.len() >= NAMES_MAX && !self.0.contains_key(&name) {
-            let kept = std::mem::take(self).busiest(NAMES_MAX / 2).into_iter();
+        let names_max = rare::bound("names in a window of load", NAMES_MAX, 2);
+        if self.0.len() >= names_max && !self.0.contains_key(&name) {
+            let kept = std::mem::take(self).busiest(names_max / 2).into_iter();
             self.0 = kept.map(|it| (it.name.clone(), it)).collect();
         }
         let sum = self.0.entry(name).or_insert_with_key(|name| ClientLoad {

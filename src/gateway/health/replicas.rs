@@ -8,12 +8,17 @@ use super::{
     rules::FREE_SPACE,
 };
 use crate::{
+    env::rare,
     node::{FollowerStatus, ShardStatus},
     types::{NodeId, ShardId},
 };
 
 /// The number of entries by which a member may be behind its leader, and a state machine behind its log.
 const LAG_ENTRIES_MAX: u64 = 5_000;
+
+fn lag_entries_max() -> u64 {
+    rare::bound("the lag of a finding", LAG_ENTRIES_MAX as usize, 16) as u64
+}
 
 /// The time in which a voter that runs and lacks entries must have confirmed one.
 const CONFIRMATION_PATIENCE: Duration = Duration::from_secs(5);
@@ -54,7 +59,7 @@ impl HealthFacts {
         let (name, id) = (self.name(member), shard.0);
         let unconfirmed = self.trends.unconfirmed.get(&(shard, member));
         let cause = match follower.known_lag() {
-            Some(lag) if lag > LAG_ENTRIES_MAX => {
+            Some(lag) if lag > lag_entries_max() => {
                 format!("{name} is {lag} entries behind in shard {id}")
             }
             _ if unconfirmed.is_some_and(|time| *time > CONFIRMATION_PATIENCE) => {
@@ -101,7 +106,7 @@ impl HealthFacts {
                 false => self.check_disk(),
             };
             HealthFinding::new(FindingKind::Stalled, cause, remedy)
-        } else if raft.commit > raft.applied + LAG_ENTRIES_MAX {
+        } else if raft.commit > raft.applied + lag_entries_max() {
             let cause = format!(
                 "{replica} has {} entries to apply",
                 raft.commit - raft.applied

@@ -8,6 +8,8 @@
 mod sizes;
 mod traffic;
 
+use crate::env::rare;
+
 pub(super) use self::traffic::{KeyAccess, TrafficSample};
 pub use self::{
     sizes::{PrefixSize, PrefixSizes},
@@ -20,7 +22,8 @@ const PREFIX_BYTES_MAX: usize = 128;
 /// Returns the prefix under which a key is counted: two levels of a path such as `/registry/pods/`, or one level of a name such as
 /// `session:`. It is empty for a key without a separator.
 fn prefix_of(key: &[u8]) -> &[u8] {
-    let key = &key[..key.len().min(PREFIX_BYTES_MAX)];
+    let prefix_bytes_max = rare::bound("the length of a prefix", PREFIX_BYTES_MAX, 1);
+    let key = &key[..key.len().min(prefix_bytes_max)];
     let (separators, count): (&[u8], usize) = match key.first() {
         Some(b'/') => (b"/", 3),
         _ => (b"/:", 1),

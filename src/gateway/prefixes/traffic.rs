@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use super::prefix_of;
 use crate::{
     Gateway,
-    env::Clock,
+    env::{Clock, rare},
     machine::{Op, Txn},
 };
 
@@ -151,7 +151,8 @@ impl TrafficWindow {
             count[access as usize] += accesses;
             return;
         }
-        if self.counts.len() >= PREFIXES_MAX {
+        let prefixes_max = rare::bound("prefixes in a window", PREFIXES_MAX, 1);
+        if self.counts.len() >= prefixes_max {
             let rarest = (self.counts.iter()).min_by_key(|(_, [reads, writes])| reads + writes);
             let rarest = rarest.map(|(prefix, _)| prefix.clone()).unwrap_or_default();
             self.counts.remove(&rarest);

@@ -14,7 +14,7 @@ use std::{
 };
 
 use super::work::{WorkState, Worker};
-use crate::lsm::error::LsmError;
+use crate::{env::rare, lsm::error::LsmError};
 
 /// The failures in a row after which a worker gives up, unless the disk is full.
 const FAILURES_MAX: u32 = 4;
@@ -69,7 +69,7 @@ impl Attempts {
     fn wait(&self, error: &LsmError, failures: u32) -> Duration {
         let factor_max = match is_full(error) {
             true => WAIT_FACTOR_MAX_FULL,
-            false => WAIT_FACTOR_MAX,
+            false => rare::bound("the growth of a wait", WAIT_FACTOR_MAX as usize, 1) as u64,
         };
         let factor = 1_u64.checked_shl(failures - 1).unwrap_or(u64::MAX);
         let wait_ms = (self.work.retry_ms).saturating_mul(factor.min(factor_max));

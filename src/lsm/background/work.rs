@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use super::{Counters, WorkerPool, requests::CommitRequest};
 use crate::{
     env::{
-        Clock,
+        Clock, rare,
         task::{Sender, watch},
     },
     lsm::{
@@ -252,7 +252,8 @@ impl WorkState {
     /// Adds damage found by the scrub. False if it is known already, or the list is full.
     pub(super) fn add_finding(&self, finding: &Finding) -> bool {
         let mut known = self.findings.lock();
-        let is_new = known.len() < FINDINGS_MAX && !known.contains(finding);
+        let findings_max = rare::bound("kept findings of the scrub", FINDINGS_MAX, 1);
+        let is_new = known.len() < findings_max && !known.contains(finding);
         if is_new {
             known.push(finding.clone());
         }

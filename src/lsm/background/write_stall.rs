@@ -178,7 +178,8 @@ impl WriteStall {
         };
         let now_us = clock.now_us();
         let rate = bytes_per_second(permille);
-        let delay_us = self.debt.take(bytes, rate, now_us, DELAY_US_MAX);
+        let delay_us_max = rare::bound("the delay of a write", DELAY_US_MAX as usize, 500) as u64;
+        let delay_us = self.debt.take(bytes, rate, now_us, delay_us_max);
         if delay_us >= DELAY_US_MIN {
             self.delayed.count(reason);
             clock.sleep(Duration::from_micros(delay_us)).await;

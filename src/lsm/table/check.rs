@@ -9,6 +9,7 @@ use super::{
     reader::{BlockKind, Table, TableTail},
     value_blocks::{ForeignUses, ValueReference},
 };
+use crate::env::rare;
 use crate::lsm::{
     error::{LsmError, Result},
     key_version::{KeyVersion, Seq, order},
@@ -64,7 +65,8 @@ impl VerifyReport {
             what,
             is_corrupt: error.is_damage(),
         };
-        match self.findings.len() < FINDINGS_MAX {
+        let findings_max = rare::bound("findings in a report", FINDINGS_MAX, 1);
+        match self.findings.len() < findings_max {
             true => self.findings.push(finding),
             false => self.more_findings += 1,
         }

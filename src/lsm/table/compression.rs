@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use zstd::bulk;
 
 use crate::codec::{DecodeError, VARINT_BYTES_MAX, put_varint, split_varint};
+use crate::env::rare;
 
 /// A compression algorithm for the blocks of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,8 +88,10 @@ impl Compressor {
         self.uncompressed += 1;
         let is_tried =
             self.uncompressed < SAMPLE_BLOCKS || self.uncompressed.is_multiple_of(SAMPLE_BLOCKS);
+        let expanded_bytes_max =
+            rare::bound("the size of a compressed block", EXPANDED_BYTES_MAX, 64);
         let stored = match self.kind {
-            _ if !is_tried || payload.len() > EXPANDED_BYTES_MAX => None,
+            _ if !is_tried || payload.len() > expanded_bytes_max => None,
             Compression::None => None,
             Compression::Lz4 => self.lz4(payload),
             Compression::Zstd => self.zstd(payload),
@@ -169,7 +172,8 @@ impl Expander {
         let mut payload = Vec::with_capacity(length);
         let done = context.decompress_to_buffer(compressed, &mut payload);
         let mut idle = self.idle.lock();
-        if idle.len() < IDLE_MAX {
+        let idle_max = rare::bound("idle contexts", IDLE_MAX, 1);
+        if idle.len() < idle_max {
             idle.push(context);
         }
         done.ok().map(|_| payload)

@@ -64,10 +64,11 @@ impl LatestKeys {
         if changes.len() > PLACES {
             return self.clear();
         }
+        let key_bytes_max = rare::bound("the length of a cached key", KEY_BYTES_MAX, 2);
         for (key, change) in changes {
             let place = self.place(key);
             match &change.to {
-                Some(kv) if key.len() <= KEY_BYTES_MAX => self.put(place, kv),
+                Some(kv) if key.len() <= key_bytes_max => self.put(place, kv),
                 _ => self.remove(place, key),
             }
         }

@@ -17,10 +17,17 @@ use super::{
     txn::Stop,
     write_batch::KeyWriter,
 };
-use crate::{Bounds, KeyValue, Op, RangeEnd, Refusal, Txn, lsm::Db, state::State, types::Revision};
+use crate::{
+    Bounds, KeyValue, Op, RangeEnd, Refusal, Txn, env::rare, lsm::Db, state::State, types::Revision,
+};
 
 /// The most writes of a sequence. They are applied without a pause. All replicas must agree on it.
 pub const SEQUENCE_WRITES_MAX: usize = 1_024;
+
+/// Returns the most writes of a sequence.
+pub fn sequence_writes_max() -> usize {
+    rare::bound("the writes of a sequence", SEQUENCE_WRITES_MAX, 8)
+}
 
 /// A key, and its value and lease unless it is deleted. Without a value it keeps the present one.
 type KeyWrite<'a> = (&'a Bytes, Option<(Option<&'a Bytes>, i64)>);
@@ -53,7 +60,7 @@ impl Txn {
         self.failure.is_empty()
             && (self.compares.iter()).all(|compare| compare.end == RangeEnd::Single)
             && (1..=writes().count()).contains(&self.success.len())
-            && writes().count() <= SEQUENCE_WRITES_MAX
+            && writes().count() <= sequence_writes_max()
             && writes().all(|op| effect_of(op).is_some())
     }
 

@@ -11,7 +11,7 @@ use super::{
     latest_keys::LatestKeys,
     mvcc,
     scan_turns::Slices,
-    sequence::SEQUENCE_WRITES_MAX,
+    sequence::sequence_writes_max,
     sliced_deletions,
     txn::{Stop, TxnPlan, plan},
 };
@@ -148,7 +148,7 @@ impl KeyWriter {
     ) {
         // Nothing is awaited from the first write on, so the entry is applied wholly or not at all.
         self.unyielded += count;
-        if self.unyielded >= SEQUENCE_WRITES_MAX {
+        if self.unyielded >= sequence_writes_max() {
             self.unyielded = 0;
             yield_now().await;
         }

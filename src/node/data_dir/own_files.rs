@@ -10,7 +10,7 @@ use async_trait::async_trait;
 
 use super::{is_bystander, is_own_name, marker::MEMBER_DIR};
 use crate::{
-    env::{Disk, DiskResult, DiskSpace, File},
+    env::{Disk, DiskResult, DiskSpace, File, rare},
     lsm,
     node::{LOG_DIR, files::is_absent, shard::SHARD_DIR_PREFIX},
     wal,
@@ -41,7 +41,8 @@ pub(super) async fn warn_of_foreign(disk: &dyn Disk, own: &[String]) -> DiskResu
             .iter()
             .filter(|name| !is_own(dir, name) && !is_known(name));
         let paths = foreign.map(|name| lsm::names::path(dir, name));
-        let paths = Vec::from_iter(paths.take(NAMED_MAX));
+        let named_max = rare::bound("foreign names in a warning", NAMED_MAX, 1);
+        let paths = Vec::from_iter(paths.take(named_max));
         if !paths.is_empty() {
             tracing::warn!(
                 "the data directory holds names that are not files of SisyphusDB, and are left alone: {paths:?}"

@@ -6,6 +6,7 @@
 
 use std::{future::pending, time::Duration};
 
+use crate::env::rare;
 use crate::env::{Clock, Timer};
 
 /// The longest pause between a commit and the next write of a series, in microseconds.
@@ -41,7 +42,9 @@ impl CommitNotice {
             }
             (false, Some(since_us)) => {
                 self.idle_since_us = None;
-                self.series = match now_us - since_us <= PAUSE_US_MAX {
+                let pause_us_max =
+                    rare::bound("the pause within a series", PAUSE_US_MAX as usize, 50) as u64;
+                self.series = match now_us - since_us <= pause_us_max {
                     true => (self.series + 1).min(SERIES),
                     false => 0,
                 };

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     config::Limits,
+    env::rare,
     node::replica::group::RaftGroup,
     raft::{PeerStatus, ReplicaStatus},
     types::NodeId,
@@ -115,10 +116,15 @@ impl DiskWatch {
     pub(crate) fn transferred(&mut self) {
         let least = self.election_ticks.saturating_mul(PAUSE_TIMEOUTS);
         self.pause_left = self.pause;
+        let pause_growth_max = rare::bound(
+            "the growth of a slow leader's pause",
+            PAUSE_GROWTH_MAX as usize,
+            4,
+        ) as u32;
         self.pause = self
             .pause
             .saturating_mul(2)
-            .min(least.saturating_mul(PAUSE_GROWTH_MAX));
+            .min(least.saturating_mul(pause_growth_max));
         self.calm_ticks = 0;
     }
 

@@ -14,7 +14,7 @@ use crate::{
     frame::{RespFrame, coded},
     gateway::{Consistency, GatewayError, GatewayResult, RequestContext},
     machine::{
-        ClusterSettings, Compare, KeysAtRevision, Refusal, SEQUENCE_WRITES_MAX, Target, Txn,
+        ClusterSettings, Compare, KeysAtRevision, Refusal, Target, Txn, sequence_writes_max,
     },
     memory::Reservation,
     meter::{RunLimit, Shortage, UnitAbort, WorkMeter, killed},
@@ -73,9 +73,14 @@ impl BatchEvaluation {
         let found = read_compared(server, conditions, Consistency::Linearizable, context).await?;
         let log_offset_ms = offset_ms(server.gateway.log_time_ms(), server.gateway.wall_ms());
         let has_same_basis = self.basis.as_ref().is_some_and(|basis| {
+            let log_time_error_ms_max = rare::bound(
+                "the error of the log time",
+                LOG_TIME_ERROR_MS_MAX as usize,
+                1,
+            ) as u64;
             basis.settings == found.settings
                 && basis.has_deadlines == found.has_deadlines
-                && basis.log_offset_ms.abs_diff(log_offset_ms) <= LOG_TIME_ERROR_MS_MAX
+                && basis.log_offset_ms.abs_diff(log_offset_ms) <= log_time_error_ms_max
         });
         Ok(has_same_basis && changed_keys(conditions, &found).is_empty())
     }
@@ -386,7 +391,7 @@ fn run_units(mut workspace: Workspace, units: &[Arc<WorkUnit>]) -> RunEnd {
         };
         let (own_writes, own_bytes) = workspace.unit_size();
         (writes, bytes) = (writes + own_writes, bytes + own_bytes);
-        if !frames.is_empty() && (writes > SEQUENCE_WRITES_MAX || bytes > BATCH_BYTES) {
+        if !frames.is_empty() && (writes > sequence_writes_max() || bytes > BATCH_BYTES) {
             break;
         }
         workspace.end_unit();

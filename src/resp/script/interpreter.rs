@@ -17,7 +17,7 @@ use super::{
     limits::{FIRST_SCRIPT_BYTES, InstructionMeter, hook_instructions, start_instructions},
     split_header,
 };
-use crate::{meter::WorkMeter, rng::Rng};
+use crate::{env::rare, meter::WorkMeter, rng::Rng};
 
 /// The most memory of an interpreter that runs another script, in bytes. Garbage counts against that one's limit.
 const REUSED_BYTES_MAX: usize = FIRST_SCRIPT_BYTES / 4;
@@ -116,6 +116,11 @@ impl ScriptInterpreter {
 
     /// Returns true if it may run another script.
     pub(super) fn is_reusable(&self) -> bool {
-        self.lua.used_memory() <= REUSED_BYTES_MAX
+        let reused_bytes_max = rare::bound(
+            "the memory of a reused interpreter",
+            REUSED_BYTES_MAX,
+            16 << 10,
+        );
+        self.lua.used_memory() <= reused_bytes_max
     }
 }

@@ -3,6 +3,7 @@
 use std::{cell::Cell, rc::Rc};
 
 use crate::{
+    env::rare,
     frame::error,
     gateway::{GatewayError, GatewayResult},
     meter::WorkMeter,
@@ -56,7 +57,9 @@ pub(super) fn reserved_bytes(script_bytes: usize) -> usize {
 
 /// Returns the number of instructions between two checks. One that joins, compares or parses strings can pass over all the memory.
 pub(super) fn hook_instructions(script_bytes: usize) -> u32 {
-    (HOOK_BYTES_MAX / script_bytes).clamp(1, HOOK_INSTRUCTIONS_MAX) as u32
+    let hook_instructions_max =
+        rare::bound("instructions between two checks", HOOK_INSTRUCTIONS_MAX, 4);
+    (HOOK_BYTES_MAX / script_bytes).clamp(1, hook_instructions_max) as u32
 }
 
 /// Returns the number of instructions that a new interpreter counts as until it has compiled a source. The compiler cannot be

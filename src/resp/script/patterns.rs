@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use super::libraries::refusal;
+use crate::env::rare;
 
 /// The number of steps that count as an instruction, and the most steps between two charges.
 const INSTRUCTION_STEPS: usize = 2;
@@ -199,7 +200,9 @@ impl<'a> PatternSearch<'a> {
 
     fn spend(&mut self, steps: usize) -> mlua::Result<()> {
         self.uncharged_steps += steps;
-        if self.uncharged_steps > UNCHARGED_STEPS_MAX {
+        let uncharged_steps_max =
+            rare::bound("uncharged steps of a pattern", UNCHARGED_STEPS_MAX, 1);
+        if self.uncharged_steps > uncharged_steps_max {
             self.charge_steps()?;
         }
         Ok(())

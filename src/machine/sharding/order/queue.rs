@@ -24,6 +24,11 @@ use crate::{
 const DIRECTIVES_MAX: usize = 16_384;
 const DIRECTIVE_BYTES_MAX: usize = 16 << 20;
 
+/// Returns the size of directives at which a backlog is full.
+fn directive_bytes_max() -> usize {
+    rare::bound("the size of directives", DIRECTIVE_BYTES_MAX, 256)
+}
+
 /// The directives of all shards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct DirectiveQueue {
@@ -165,16 +170,16 @@ impl DirectiveQueue {
 
     /// Returns true if all directives together have reached a bound.
     pub fn is_full(&self) -> bool {
-        self.directives.len() >= directives_max() || self.bytes >= DIRECTIVE_BYTES_MAX
+        self.directives.len() >= directives_max() || self.bytes >= directive_bytes_max()
     }
 
     /// Returns true if the backlog of a shard has reached a bound. That of the size is its share, once all together have reached it.
     pub fn is_backlog_full(&self, shard: ShardId) -> bool {
         let backlog = self.backlog(shard);
-        let share = DIRECTIVE_BYTES_MAX / self.backlogs.len();
+        let share = directive_bytes_max() / self.backlogs.len();
         backlog.held_from.is_some()
             || backlog.revisions.len() >= directives_max()
-            || backlog.bytes >= share && self.bytes >= DIRECTIVE_BYTES_MAX
+            || backlog.bytes >= share && self.bytes >= directive_bytes_max()
     }
 
     /// Has the shards with too many directives hold those from a revision on.

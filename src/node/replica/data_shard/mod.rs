@@ -220,7 +220,9 @@ impl DataDuties {
         let lacks_leader = leaderless_since_us.is_some_and(|us| us + patience_us < group.now_us());
         let lacks_leader = lacks_leader || group.findings.is_cut_off.load(Relaxed);
         let doublings = self.vain_handovers.saturating_sub(PROMPT_HANDOVERS);
-        let has_led_long = self.led_ticks as u64 >= ticks << doublings.min(DOUBLINGS_MAX);
+        let doublings_max =
+            rare::bound("doublings of a handover", DOUBLINGS_MAX as usize, 1) as u32;
+        let has_led_long = self.led_ticks as u64 >= ticks << doublings.min(doublings_max);
         let has_timed_out = self.sequencer.take_timeout() && doublings == 0;
         has_timed_out || (lacks_leader || self.stalled_ticks >= ticks) && has_led_long
     }
@@ -258,7 +260,12 @@ impl DataDuties {
             self.handovers = (place.leader, 0);
         }
         let timeouts = rare::bound("the time between moves of a leader", BALANCE_TIMEOUTS, 4);
-        let timeouts = timeouts << self.handovers.1.min(BALANCE_DOUBLINGS_MAX);
+        let balance_doublings_max = rare::bound(
+            "doublings of a balancing",
+            BALANCE_DOUBLINGS_MAX as usize,
+            1,
+        ) as u32;
+        let timeouts = timeouts << self.handovers.1.min(balance_doublings_max);
         if self.led_ticks < timeouts * group.limits.election_ticks as usize {
             return;
         }

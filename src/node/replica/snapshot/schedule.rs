@@ -191,7 +191,12 @@ impl SnapshotSchedule {
         peer.phase = Phase::Idle;
         peer.not_before_us = now_us;
         if !ok {
-            let doubled = (peer.pause * 2).min(PAUSE_MAX);
+            let pause_max = rare::interval(
+                "the pause between snapshots",
+                PAUSE_MAX,
+                Duration::from_millis(100),
+            );
+            let doubled = (peer.pause * 2).min(pause_max);
             peer.not_before_us += mem::replace(&mut peer.pause, doubled).as_micros() as u64;
         }
         true

@@ -48,6 +48,15 @@ const PATIENCE_MIN: Duration = Duration::from_millis(100);
 /// The longest time between two retransmissions.
 const PATIENCE_MAX: Duration = Duration::from_secs(1);
 
+/// Returns the longest time between two retransmissions.
+fn patience_max() -> Duration {
+    rare::interval(
+        "the time between retransmissions",
+        PATIENCE_MAX,
+        Duration::from_millis(250),
+    )
+}
+
 /// The time without progress after which a transfer is abandoned. The last acknowledgement arrives only after
 /// the receiver has installed the snapshot, which can take its disk a while.
 const GIVE_UP: Duration = Duration::from_secs(30);
@@ -232,7 +241,7 @@ impl ActiveTransfer {
             // The replica has cancelled the transfer.
             ack = self.outgoing.acks.recv() => ack.map(|ack| Some(ack.word)).ok_or(Ended(false)),
             () = clock.sleep(self.patience) => {
-                self.patience = (self.patience * 2).min(PATIENCE_MAX);
+                self.patience = (self.patience * 2).min(patience_max());
                 let silent_us = clock.now_us() - self.progress_us;
                 match silent_us > rare::interval("the silence of a transfer", GIVE_UP, Duration::from_millis(300)).as_micros() as u64 {
                     true => Err(Ended(false)),
@@ -266,7 +275,7 @@ impl ActiveTransfer {
     }
 
     fn made_progress(&mut self) {
-        self.patience = (2 * self.window.round_trip()).clamp(PATIENCE_MIN, PATIENCE_MAX);
+        self.patience = (2 * self.window.round_trip()).clamp(PATIENCE_MIN, patience_max());
         self.progress_us = self.resources.pace.clock.now_us();
     }
 

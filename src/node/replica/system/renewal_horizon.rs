@@ -4,6 +4,7 @@
 //! not end for that reason. So a deadline counts only once the entries that were committed by then are applied, and the keep-alives
 //! that have waited for them have had their time.
 
+use crate::env::rare;
 use crate::types::Index;
 
 /// The most time that keep-alives get after such a wait, in microseconds. After a shorter wait they get as long as that took.
@@ -35,7 +36,9 @@ impl RenewalHorizon {
             due_us: None,
         });
         if applied >= next.commit {
-            let grace_us = (now_us - next.at_us).min(GRACE_US_MAX);
+            let grace_us_max =
+                rare::bound("the grace of keep-alives", GRACE_US_MAX as usize, 100_000) as u64;
+            let grace_us = (now_us - next.at_us).min(grace_us_max);
             if now_us >= *next.due_us.get_or_insert(now_us + grace_us) {
                 self.through_us = next.at_us;
                 self.next = None;

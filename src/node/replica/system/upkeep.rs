@@ -135,6 +135,11 @@ impl Upkeep {
         if now_ms < self.next_compaction_ms {
             return;
         }
+        let compaction_interval_ms_max = rare::bound(
+            "the time between compactions",
+            COMPACTION_INTERVAL_MS_MAX as usize,
+            200,
+        ) as u64;
         let interval_ms = match (self.history, self.compaction_interval_ms) {
             (HistoryLimit::Forever, _) => return,
             (_, Some(configured)) => configured,
@@ -144,7 +149,7 @@ impl Upkeep {
                 20,
             ) as u64,
             (HistoryLimit::Duration { ms }, None) => {
-                (ms / COMPACTION_STEPS).min(COMPACTION_INTERVAL_MS_MAX)
+                (ms / COMPACTION_STEPS).min(compaction_interval_ms_max)
             }
         };
         self.next_compaction_ms = now_ms.saturating_add(interval_ms);

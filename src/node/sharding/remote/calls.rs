@@ -236,13 +236,14 @@ impl CallTable {
     /// Counts a tick, and returns the queries that are due to be repeated.
     fn tick(&mut self, patience: u32) -> Vec<Arc<ShardCall>> {
         let mut due = Vec::new();
+        let doublings_max = rare::bound("doublings of a repetition", DOUBLINGS_MAX, 1);
         for pending in self.pending.values_mut() {
             pending.idle_ticks += 1;
             pending.age_ticks = pending.age_ticks.saturating_add(1);
             let ticks = match is_for_leader(&pending.call) {
                 // An election is in progress, and there is one such query per shard.
                 true => patience / 4,
-                false => patience << (pending.attempts / 3).min(DOUBLINGS_MAX),
+                false => patience << (pending.attempts / 3).min(doublings_max),
             };
             if pending.idle_ticks > ticks {
                 due.push(pending.call.clone());
