@@ -215,7 +215,9 @@ impl Replica {
                 self.proposer.write_times.record_stored(group);
             }
             StageCompletion::CompactionDue(revision) => {
-                system::compact_history(group, &mut self.proposer, revision);
+                if let Duties::System(duties) = &mut self.duties {
+                    (duties.upkeep).compact_history(group, &mut self.proposer, revision);
+                }
             }
             StageCompletion::StateDamaged { reason, is_blocked } => {
                 if is_blocked {

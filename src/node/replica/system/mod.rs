@@ -33,8 +33,6 @@ use crate::{
     node::replica::resources::NodeResources,
 };
 
-pub(super) use upkeep::compact_history;
-
 /// The state of these duties in one replica.
 pub(super) struct SystemDuties {
     pub admin: Admin,

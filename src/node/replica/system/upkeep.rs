@@ -9,10 +9,13 @@ use crate::{
     env::{rare, task::watch},
     machine::{Command, Reader, Request, permitted_version},
     node::replica::{
-        applier::ApplierJob, group::RaftGroup, proposer::Proposer,
-        removal_polls::confirmed_followers, resources::NodeResources,
+        applier::ApplierJob,
+        group::RaftGroup,
+        proposer::{Proposer, RequestStep},
+        removal_polls::confirmed_followers,
+        resources::NodeResources,
     },
-    types::Revision,
+    types::{LogPosition, Revision},
 };
 
 /// A history of some duration is compacted in so many steps.
@@ -44,6 +47,8 @@ pub(in crate::replica) struct Upkeep {
     compaction_interval_ms: Option<u64>,
     /// The time of the node's clock at which history may be compacted again, in milliseconds.
     next_compaction_ms: u64,
+    /// The entry of the last compaction that this replica has proposed.
+    last_compaction: Option<LogPosition>,
     /// The time at which the cluster version or the first revision may be proposed again, in milliseconds.
     next_version_ms: u64,
     /// The time for which the cluster version has waited for a member, in milliseconds.
@@ -67,6 +72,7 @@ impl Upkeep {
             history: node.config.history,
             compaction_interval_ms,
             next_compaction_ms: compaction_interval_ms.map_or(0, after),
+            last_compaction: None,
             next_version_ms: 0,
             awaited_ms: 0,
             may_be_sealed: true,
@@ -158,6 +164,26 @@ impl Upkeep {
             .applier
             .offer(ApplierJob::FindCompaction { log_time_ms });
     }
+
+    /// Proposes to compact the history before `revision`, unless the last compaction is not applied yet. On slow disks they would
+    /// otherwise fill the log ahead of all writes. If it is not proposed now, the next look finds the same or more.
+    pub fn compact_history(
+        &mut self,
+        group: &mut RaftGroup,
+        proposer: &mut Proposer,
+        revision: Revision,
+    ) {
+        let is_pending = |at: LogPosition| {
+            at.index > group.applied() && group.raft.position(at.index) == Some(at)
+        };
+        if self.last_compaction.is_some_and(is_pending) {
+            return;
+        }
+        let command = Command::of_cluster(Request::Compact(revision), proposer.cluster_version());
+        if let RequestStep::Proposed(at) = proposer.propose(group, command.encode()) {
+            self.last_compaction = Some(at);
+        }
+    }
 }
 
 /// Returns the first revision of a cluster that is restored at this time. It rises faster than a cluster writes on average. Until
@@ -165,15 +191,4 @@ impl Upkeep {
 fn first_revision(wall_ms: u64) -> Revision {
     let elapsed_ms = wall_ms.saturating_sub(REVISION_EPOCH_MS);
     elapsed_ms.saturating_mul(REVISIONS_PER_MS)
-}
-
-/// Proposes to compact the history before `revision`.
-pub(in crate::replica) fn compact_history(
-    group: &mut RaftGroup,
-    proposer: &mut Proposer,
-    revision: Revision,
-) {
-    // If it cannot be proposed now, the next look finds the same or more.
-    let command = Command::of_cluster(Request::Compact(revision), proposer.cluster_version());
-    proposer.propose(group, command.encode());
 }
