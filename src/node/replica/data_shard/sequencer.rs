@@ -9,7 +9,7 @@
 //! * Nothing is proposed from an undecided reservation on.
 //! * A replica of an earlier epoch proposes nothing once its node knows of the later one.
 
-use std::{collections::VecDeque, future::pending, pin::Pin, sync::Arc};
+use std::{collections::VecDeque, future::pending, pin::Pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 
@@ -31,6 +31,9 @@ use crate::{
     rpc::LeaderResult,
     types::{Index, Revision, ShardId, Term},
 };
+
+/// The longest wait for an allocation, as a multiple of the usual one.
+const PATIENCE_GROWTH_MAX: usize = 16;
 
 /// The most requests that wait for a revision or for their turn.
 const REQUESTS_MAX: usize = 16_384;
@@ -54,6 +57,9 @@ pub(in crate::replica) struct Sequencer {
     load: (usize, usize),
     /// True if an allocation has got no result in time, until that is taken.
     has_timed_out: bool,
+    /// The time that the last allocation has taken. The next one gets twice as much if the usual patience is less, because
+    /// on slow disks no leader would otherwise get a revision.
+    needed: Duration,
     order_check: OrderCheck,
 }
 
@@ -70,6 +76,8 @@ type AllocationResult = Result<Option<(Index, Revision)>, Elapsed>;
 
 /// A request for revisions.
 struct Allocation {
+    /// The time of its request, in microseconds.
+    began_us: u64,
     writes: Vec<QueuedWrite>,
     /// A revision below all that it will get.
     above: Revision,
@@ -91,6 +99,7 @@ impl Sequencer {
             allocated: VecDeque::new(),
             load: (0, 0),
             has_timed_out: false,
+            needed: Duration::ZERO,
             order_check: OrderCheck::default(),
         }
     }
@@ -211,8 +220,11 @@ impl Sequencer {
             let last = outcome.ok()?.revision;
             (system.reader.reached(last).await).then_some((at.index, last))
         };
-        let patience = group.limits.election_timeout() * SYSTEM_TIMEOUTS;
+        let usual = group.limits.election_timeout() * SYSTEM_TIMEOUTS;
+        let growth_max = rare::bound("the growth of a shard's patience", PATIENCE_GROWTH_MAX, 8);
+        let patience = (2 * self.needed).clamp(usual, usual * growth_max as u32);
         self.allocation = Some(Allocation {
+            began_us: group.now_us(),
             writes,
             above,
             request: Box::pin(timeout(patience, committed)),
@@ -222,6 +234,7 @@ impl Sequencer {
 
     /// Gives the requests of a complete allocation their revisions.
     fn assign(&mut self, group: &RaftGroup, allocation: Allocation) {
+        self.needed = Duration::from_micros(group.now_us().saturating_sub(allocation.began_us));
         let Some(Ok(Some((index, last)))) = allocation.result else {
             rare::probe("a shard got no revisions");
             self.has_timed_out = matches!(allocation.result, Some(Err(Elapsed)));
