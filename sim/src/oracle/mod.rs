@@ -14,6 +14,7 @@
 //! | PRE | [`election_rules`]: every leader has the votes of a majority, every candidate its pre-votes, and a leader hands over only to a node that has its whole log | at every event |
 //! | CONF | [`membership_in_use`]: a replica uses the last membership in its log; [`membership_changes`]: a leader changes it only after a commit in its term | at every event |
 //! | KEEP | [`lease_promises`]: a follower supports no other candidate until its promise to the leader expires, restarts included | at every event, in runs that trust clocks |
+//! | READ | [`read_confirmation`]: a leader answers a follower's read only after a quorum has confirmed it, or within its lease | at every event |
 //! | SHRD | [`shard_order`]: a shard applies only its own revisions, in order; [`shard_members`]: it loses no replica before it has the next | at every entry |
 //! | IDEN | no node accepts a stream from the clone of a running member, or from another cluster; those servers check it | at every stream |
 //! | LINE | [`lineage`]: two histories share no position, and no read returns the one that has lost | at every event and at the end, after a rollback beyond the fault budget |
@@ -33,7 +34,7 @@
 //! | QUAR | [`quarantine`]: a replica with a false state is rebuilt | at every start; at the end |
 //! | TURN, STAY, ROLL | pods stop in turn, keep their members, and roll out only what can complete; the simulated Kubernetes checks it | five times a second |
 //! | BOOT | a server refuses a wrong start, and there is no second cluster | at such starts |
-//! | ROT | the damage of an acknowledged entry is noticed, and no other one is lost | in a finale |
+//! | ROT | the damage of an acknowledged entry is noticed, and no other one is lost | after a fault `rot` |
 //! | MIGR | [a conversion](sisyphus_sim_core::migration) can be repeated, and yields the known contents | after the run |
 //! | VAL | [`value_integrity`]: no client reads a value that was never written; the only oracle of runs beyond the fault budget | at the end |
 //! | LIVE | liveness: the healed cluster serves and agrees within the plan's bound | at the end |
@@ -73,6 +74,7 @@ mod progress;
 mod pruning;
 mod quarantine;
 mod quorum_durability;
+mod read_confirmation;
 mod reference;
 mod replies;
 mod restores;

@@ -42,6 +42,7 @@ use super::{
     persist_before_reply::PersistBeforeReply,
     progress::ClusterProgress,
     quorum_durability::QuorumDurability,
+    read_confirmation::ReadConfirmation,
     replies,
     shard_members::ShardMembers,
     state_machine_safety::StateMachineSafety,
@@ -69,6 +70,7 @@ pub struct OracleSet {
     quorum_durability: QuorumDurability,
     persist_before_reply: PersistBeforeReply,
     election_rules: ElectionRules,
+    read_confirmation: ReadConfirmation,
     pub(super) lineage: Lineage,
     shard_members: ShardMembers,
     progress: ClusterProgress,
@@ -109,6 +111,7 @@ impl OracleSet {
             quorum_durability: QuorumDurability::default(),
             persist_before_reply: PersistBeforeReply::default(),
             election_rules: ElectionRules::default(),
+            read_confirmation: ReadConfirmation::new(plan),
             lineage: Lineage::default(),
             shard_members: ShardMembers::default(),
             progress: ClusterProgress::default(),
@@ -136,12 +139,13 @@ impl OracleSet {
         for oracle in oracles {
             counted(oracle.event(node, shard, event))?;
         }
-        let oracles: [&mut dyn StateOracle; 5] = [
+        let oracles: [&mut dyn StateOracle; 6] = [
             &mut self.log_matching,
             &mut self.leader_completeness,
             &mut self.quorum_durability,
             &mut self.persist_before_reply,
             &mut self.election_rules,
+            &mut self.read_confirmation,
         ];
         for oracle in oracles {
             counted(oracle.check(&self.state, node, shard, event))?;
@@ -159,6 +163,7 @@ impl Oracles for OracleSet {
         event: &Event<'_>,
     ) -> OracleResult {
         self.lease_promises.set_time(now_us);
+        self.read_confirmation.set_time(now_us);
         if shard != SHARD {
             let named =
                 |it: Violation| Violation::new(it.oracle, format!("in {shard}, {}", it.what));

@@ -69,6 +69,11 @@ pub(super) fn oracle(name: &str) -> OracleDescription {
             "A node that acknowledged a leader's heartbeat grants no other node a pre-vote until the promised time has passed, even across restarts.",
             "Raft thesis, section 6.4.1",
         ),
+        "READ" => (
+            "Confirmed reads",
+            "A leader answers the read of a follower only if a quorum has replied to a later heartbeat, or is still bound by its promises.",
+            "Raft thesis, section 6.4",
+        ),
         "MEM" => (
             "Bounded resources",
             "Queues, logs, files and memory stay within the configured limits.",
