@@ -5,7 +5,7 @@
 //!   shared keys.
 //! * [`counters`], [`expiring`], [`overdue`], [`drawn`], [`errands`]: the operations; [`ledger`]: what they have shown;
 //!   [`model`]: the replies to drawn commands.
-//! * [`deadlines`], [`logins`]: the checks after the faults.
+//! * [`owed`], [`deadlines`], [`logins`]: the checks after the faults.
 //!
 //! | code | property |
 //! |---|---|
@@ -28,6 +28,7 @@ mod ledger;
 mod logins;
 mod model;
 mod overdue;
+mod owed;
 mod session;
 
 use parking_lot::Mutex;
@@ -56,7 +57,8 @@ impl RedisClients {
             ledger: Mutex::new(StringLedger::new(plan)),
         }
     }
-    /// Checks that the keys with deadlines go and the counters stay, that databases are apart, and that all memory returns.
+    /// Checks that the keys with deadlines go and the counters stay, that commands are served, that databases are apart, and that all
+    /// memory returns.
     pub(crate) async fn check(&self) -> OracleResult {
         let world = self.world.get();
         if !world.plan.has_redis() {
@@ -65,6 +67,7 @@ impl RedisClients {
         let mut client = StringClient::new(world.clone(), LAST_CLIENT);
         client.await_expiries().await?;
         client.check_counters().await?;
+        client.check_service().await?;
         client.check_databases().await?;
         Box::pin(client.check_deadlines()).await?;
         let is_unused = |node: &_| {
