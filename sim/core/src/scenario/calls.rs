@@ -26,6 +26,9 @@ const LAST_WAY: Stream = Stream::new("last way");
 /// The time within which a final watch has reached its node.
 const WATCH_START: Duration = Duration::from_millis(10);
 
+/// The time for a revision of the history while memory is short, in microseconds. A watch then reads it in a page of its own.
+const REVISION_US: u64 = 5_000;
+
 impl World {
     /// Checks that the nodes in `slots` read their own states, and that one of them serves leases.
     pub(super) async fn check_features(self: &Arc<Self>, slots: &[NodeId]) -> OracleResult {
@@ -66,10 +69,9 @@ impl World {
     /// Waits until the streams have caught up, all leases have ended, and with them the calls that wait in queues.
     pub(super) async fn finish_calls(self: &Arc<Self>) -> OracleResult {
         self.watch_histories().await;
-        let (deadline, revision) = (
-            self.deadline(),
-            self.ask_oracles(|oracles| oracles.revision_applied()),
-        );
+        let revision = self.ask_oracles(|oracles| oracles.revision_applied());
+        let catch_up_us = small_memory_budget().map_or(0, |_| revision * REVISION_US);
+        let deadline = self.deadline() + catch_up_us;
         let has_caught_up = || {
             self.ask_oracles(|oracles| {
                 oracles
