@@ -9,6 +9,7 @@ use madsim::net::NetSim;
 use sisyphus::{
     client::{Client, ClientError, Connections},
     env::Clock,
+    machine::{AuthError, Refusal},
     rng::Rng,
     rpc::proto::etcdserverpb::{
         PutRequest, RequestOp, TxnRequest, request_op::Request::RequestPut,
@@ -128,10 +129,18 @@ async fn run_operations(world: &World) {
     }
 }
 
-/// Returns true if a valid request was refused for another reason than a full disk, or a change of the users.
+/// Returns true if a valid request was refused, and neither for lack of space nor for its caller. The library gives only the
+/// server's message.
 fn is_wrong(error: &ClientError) -> bool {
-    let excuses = ["space exceeded", "user name is empty", "invalid auth token"];
-    matches!(error, ClientError::Refused { reason, .. } if !excuses.iter().any(|excuse| reason.contains(excuse)))
+    let ClientError::Refused { reason, .. } = error else {
+        return false;
+    };
+    let refusals = [
+        Refusal::NoSpace,
+        Refusal::Auth(AuthError::UserEmpty),
+        Refusal::Auth(AuthError::InvalidToken),
+    ];
+    !refusals.iter().any(|it| reason.contains(&it.to_string()))
 }
 
 fn context(rng: Rng, operation: u64) -> OpContext {
