@@ -84,7 +84,8 @@ impl<'a> Blame<'a> {
             }
             StartError::Identity(IdentityError::Broken { file, .. }) => Blame::contents(file),
             StartError::Identity(IdentityError::Nameless(_) | IdentityError::Version(_)) => {
-                Blame::contents("IDENTITY")
+                let files = ["IDENTITY", "IDENTITY.new"].map(str::to_owned);
+                Some(Blame::Contents(files.into()))
             }
             StartError::Log(error) => Blame::of_log(error),
             StartError::Machine { error, .. } => Blame::of_machine(error),
