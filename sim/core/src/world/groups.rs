@@ -41,7 +41,7 @@ pub(crate) struct GroupRecord {
     pub copies: BTreeMap<NodeId, Index>,
     /// The nodes that know themselves as the only voter.
     sole_voters: BTreeSet<NodeId>,
-    /// A node that has elected itself as that, although the group had grown.
+    /// A node that has elected itself as that, although the group had grown so far that the others can elect a leader.
     pub usurper: Option<NodeId>,
     /// An entry after which every state has the value that is to be falsified.
     pub value_written: Index,
@@ -79,7 +79,7 @@ impl GroupRecord {
                 self.sole_voters.remove(&node);
             }
             Event::Leader { term } if Some((term, node)) > self.leader => {
-                if self.sole_voters.contains(&node) && self.membership.voters.len() > 1 {
+                if self.sole_voters.contains(&node) && self.membership.has_quorum(|it| it != node) {
                     self.usurper = Some(node);
                 }
                 let before = self.leader.replace((term, node)).map(|(_, before)| before);
