@@ -22,7 +22,7 @@ use crate::{
     coverage::WRITES_LOST,
     oracle::Violation,
     output::outln,
-    plan::{Fault, FaultKind, Finale, Plan},
+    plan::{FaultKind, Plan},
     world::RunOutcome,
 };
 
@@ -93,20 +93,18 @@ impl ServerLog {
             );
             outcome.violation.get_or_insert(Violation::new("MEM", what));
         }
-        let falsifies = |fault: &Fault| {
-            matches!(
-                fault.what,
-                FaultKind::Diverge { .. } | FaultKind::WrongValue { .. }
-            )
-        };
-        let may_disagree = is_beyond || plan.finale == Some(Finale::Disagreement);
+        let has_fault =
+            |is_such: fn(&FaultKind) -> bool| plan.faults.iter().any(|it| is_such(&it.what));
+        let may_disagree = is_beyond || has_fault(|what| *what == FaultKind::Disagreement);
         if self.disagreements.load(Ordering::Relaxed) > 0 && !may_disagree {
             let what = "a server has logged that a shard disagrees with shard 0";
             outcome.violation.get_or_insert(Violation::new("SMS", what));
         }
         let may_differ = may_disagree
-            || plan.faults.iter().any(falsifies)
-            || plan.finale == Some(Finale::Divergence);
+            || has_fault(|what| {
+                use FaultKind::{Diverge, Divergence, WrongValue};
+                matches!(what, Diverge { .. } | Divergence | WrongValue { .. })
+            });
         if self.differences.load(Ordering::Relaxed) > 0 && !may_differ {
             let what = "a server has logged that the replicas differ";
             outcome.violation.get_or_insert(Violation::new("SMS", what));

@@ -1,6 +1,6 @@
 //! The scenarios by which `cargo sim run` selects seeds.
 
-use crate::plan::{Deployment, Fault, FaultKind, Finale, Plan, Until};
+use crate::plan::{Deployment, Fault, FaultKind, Plan, Until};
 
 /// A part that only some seeds have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -56,9 +56,9 @@ impl Scenario {
             Scenario::Redis => plan.has_redis(),
             Scenario::Rival => has_fault(|fault| fault.what == FaultKind::RivalCluster),
             Scenario::Rebuilt => has_fault(|fault| matches!(fault.what, FaultKind::Diverge { .. })),
-            Scenario::Diverged => plan.finale == Some(Finale::Divergence),
-            Scenario::Rot => matches!(plan.finale, Some(Finale::Rot(_))),
-            Scenario::Disagreement => plan.finale == Some(Finale::Disagreement),
+            Scenario::Diverged => has_fault(|fault| fault.what == FaultKind::Divergence),
+            Scenario::Rot => has_fault(|fault| matches!(fault.what, FaultKind::Rot(_))),
+            Scenario::Disagreement => has_fault(|fault| fault.what == FaultKind::Disagreement),
             Scenario::Rollback => {
                 has_fault(|fault| matches!(fault.what, FaultKind::Rollback { .. }))
             }

@@ -164,7 +164,7 @@ fn trigger(when: &Trigger) -> &'static str {
         Trigger::At { .. } => "time",
         Trigger::Event { .. } => "event",
         Trigger::State { .. } => "condition",
-        Trigger::Healing | Trigger::Settled => "phase",
+        Trigger::Healing | Trigger::Settled | Trigger::Audited => "phase",
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::{freeze::with_task_orders, shrinker::Shrinker};
-use crate::plan::{ApiWorkload, Deployment, Fault, Finale, Plan, Script};
+use crate::plan::{ApiWorkload, Deployment, Fault, Plan, Script};
 
 /// The number of task orders that are tried with each number of shards.
 const SHARD_ORDERS: usize = 2;
@@ -25,7 +25,6 @@ impl Shrinker<'_> {
         if std::mem::take(&mut plan.deployment) != Deployment::Listed {
             plan.faults
                 .retain(|fault| Deployment::Listed.permits(&fault.what));
-            plan.finale.take_if(|finale| *finale == Finale::LostVolumes);
             self.accept_first(vec![plan]);
         }
     }

@@ -71,7 +71,7 @@ pub(super) fn with_salts(plan: &Plan) -> Plan {
 pub(super) fn anchored(fault: &Fault, strike: &FaultStart) -> Fault {
     let mut fault = fault.clone();
     match &mut fault.when {
-        Trigger::At { .. } | Trigger::Healing | Trigger::Settled => {}
+        Trigger::At { .. } | Trigger::Healing | Trigger::Settled | Trigger::Audited => {}
         Trigger::State { from_ms, .. } => *from_ms = strike.at_ms,
         Trigger::Event { nth, from_ms, .. } => {
             *nth = strike.nth;

@@ -9,7 +9,7 @@
 //! ```
 //! * **Same failure** ([`Cause`]): the same oracle reports a violation of the same key. Without this condition shrinking
 //!   would end at a different or trivial bug.
-//! * **Optional parts** ([`settings`]): the finale, idle hours, backups, the upgrade, the limit of the history, and zones.
+//! * **Optional parts** ([`settings`]): idle hours, backups, the upgrade, the limit of the history, and zones.
 //! * **Cluster** ([`cluster`]): fewer shards, nodes, and roles of API and Redis clients. It is tried again when few faults and
 //!   operations are left.
 //! * **Freeze** ([`freeze`]): a run records when each operation began and when each fault was injected. The plan is

@@ -35,7 +35,7 @@ const FLAGS: [&str; 11] = [
 ];
 
 /// Optional parts of a run. They make it slower, and a reader suspects each of them.
-const ABSENT: [&str; 4] = ["/finale", "/backups", "/upgrade_ms", "/history"];
+const ABSENT: [&str; 3] = ["/backups", "/upgrade_ms", "/history"];
 
 /// Counts of such parts.
 const ZERO: [&str; 2] = ["/idle_hours", "/zones"];
@@ -106,7 +106,7 @@ impl Shrinker<'_> {
         }
     }
 
-    /// Removes the finale, the idle hours and the other optional parts that the failure does not need.
+    /// Removes the idle hours and the other optional parts that the failure does not need.
     pub(super) fn remove_optional_parts(&mut self) {
         self.reset(optional_parts());
     }

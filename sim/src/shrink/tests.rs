@@ -8,9 +8,7 @@ use sisyphus::types::NodeId;
 use super::*;
 use crate::{
     oracle::Violation,
-    plan::{
-        ClientRole, Fault, FaultKind, FaultTarget, Finale, ScheduledOp, Script, Trigger, Until,
-    },
+    plan::{ClientRole, Fault, FaultKind, FaultTarget, ScheduledOp, Script, Trigger, Until},
     world::{FaultStart, OperationStart},
 };
 
@@ -259,7 +257,11 @@ fn plan_with_everything() -> Plan {
     plan.nodes = 7;
     plan.shards = 7;
     plan.zones = 3;
-    plan.finale = Some(Finale::LostShard);
+    plan.faults.push(Fault::new(
+        Trigger::Audited,
+        FaultKind::LostShard,
+        Until::Never,
+    ));
     plan.idle_hours = 5;
     plan.api.roles = vec![ClientRole::Keys, ClientRole::Redis, ClientRole::Watcher];
     plan.api.operations = 10;
@@ -270,7 +272,7 @@ fn plan_with_everything() -> Plan {
 fn a_failure_that_needs_nothing_keeps_nothing() {
     let small = shrink_plan(&plan_with_everything(), 1, &|plan| outcome(plan, true)).plan;
     assert_eq!((small.nodes, small.shards, small.zones), (1, 1, 0));
-    assert_eq!((small.finale, small.idle_hours), (None, 0));
+    assert_eq!((small.faults.len(), small.idle_hours), (0, 0));
     assert_eq!(parts(&small), (vec![], vec![]));
     assert!(small.api.roles.is_empty());
 }
@@ -284,12 +286,12 @@ fn the_needed_shards_finale_role_and_request_remain() {
         let has_request = parts(plan).1.iter().any(is_needed);
         outcome(
             plan,
-            has_request && plan.shards >= 3 && plan.finale.is_some(),
+            has_request && plan.shards >= 3 && !plan.faults_at(&Trigger::Audited).is_empty(),
         )
     };
     let small = shrink_plan(&plan_with_everything(), 1, &runner).plan;
     assert_eq!((small.shards, small.idle_hours), (3, 0));
-    assert_eq!(small.finale, Some(Finale::LostShard));
+    assert_eq!(small.faults[0].what, FaultKind::LostShard);
     assert_eq!(small.api.roles, [ClientRole::Redis]);
     assert_eq!(parts(&small).1, [(111, 7)]);
 }

@@ -91,7 +91,7 @@ pub(super) fn start_ms(fault: &Fault) -> u64 {
     match fault.when {
         Trigger::At { ms } => ms,
         Trigger::Event { from_ms, .. } | Trigger::State { from_ms, .. } => from_ms,
-        Trigger::Healing | Trigger::Settled => 0,
+        Trigger::Healing | Trigger::Settled | Trigger::Audited => 0,
     }
 }
 
@@ -120,7 +120,7 @@ fn shifted(plan: &Plan, by_ms: u64) -> Plan {
             Trigger::Event { from_ms: time, .. } | Trigger::State { from_ms: time, .. } => {
                 *time = time.saturating_sub(by_ms);
             }
-            Trigger::Healing | Trigger::Settled => {}
+            Trigger::Healing | Trigger::Settled | Trigger::Audited => {}
         }
     }
     plan.script = plan.script.map(|script| {

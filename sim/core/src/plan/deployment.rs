@@ -130,7 +130,7 @@ impl Deployment {
     pub fn permits(&self, fault: &FaultKind) -> bool {
         use FaultKind::*;
         match fault {
-            Kubectl { .. } => self.chart().is_some(),
+            Kubectl { .. } | LostVolumes => self.chart().is_some(),
             UpdateMember { .. } => *self == Deployment::EtcdFlags,
             // These rest on the server's own settings for members.
             Relocate { .. }
@@ -152,6 +152,10 @@ impl Deployment {
             | Drill { .. }
             | NeededDamage { .. }
             | Rollback { .. }
+            | Divergence
+            | Rot(_)
+            | Disagreement
+            | LostShard
             | WrongValue { .. } => self.chart().is_none(),
             _ => true,
         }

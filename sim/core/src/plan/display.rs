@@ -66,9 +66,6 @@ pub fn show(plan: &Plan) -> String {
     if plan.edits_lists {
         line("lists", "edited before some restarts".to_owned());
     }
-    if let Some(finale) = plan.finale {
-        line("finale", fields(&value(&finale)));
-    }
 
     if plan.idle_hours > 0 {
         line("idle", format!("{} hours", plan.idle_hours));
@@ -122,7 +119,10 @@ fn timeline(plan: &Plan) -> Vec<&Fault> {
     let mut faults: Vec<&Fault> = plan.faults.iter().collect();
     faults.sort_by_key(|fault| match fault.when {
         Trigger::At { ms } | Trigger::State { from_ms: ms, .. } => ms,
-        Trigger::Event { from_ms: 0, .. } | Trigger::Healing | Trigger::Settled => u64::MAX,
+        Trigger::Event { from_ms: 0, .. }
+        | Trigger::Healing
+        | Trigger::Settled
+        | Trigger::Audited => u64::MAX,
         Trigger::Event { from_ms, .. } => from_ms,
     });
     faults
@@ -148,6 +148,7 @@ impl fmt::Display for Trigger {
             Trigger::At { ms } => write!(f, "at {ms} ms"),
             Trigger::Healing => write!(f, "at the end of the fault phase"),
             Trigger::Settled => write!(f, "once the healed cluster has settled"),
+            Trigger::Audited => write!(f, "once the cluster has passed its audit"),
             Trigger::Event {
                 node,
                 event,

@@ -68,12 +68,14 @@ pub enum Trigger {
     Healing,
     /// The time when the healed cluster has served, and has completed its changes.
     Settled,
+    /// The time when the cluster has passed its audit and its last restart, if all members are intact voters.
+    Audited,
 }
 
 impl Trigger {
     /// Returns true if it fires after the fault phase.
     pub fn is_late(&self) -> bool {
-        matches!(self, Trigger::Healing | Trigger::Settled)
+        matches!(self, Trigger::Healing | Trigger::Settled | Trigger::Audited)
     }
 }
 

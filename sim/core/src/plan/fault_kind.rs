@@ -5,7 +5,7 @@ use sisyphus::config::Limits;
 
 use super::{
     Corruption, Cut, Direction, DisasterRemedy, DiskModel, FaultTarget, FileKind, LinkModel,
-    RestorePlan, SetStep, StoreFaults, is_default,
+    LogRot, RestorePlan, SetStep, StoreFaults, is_default,
 };
 
 /// A kind of fault with its parameters. The field `who` names the nodes that it strikes.
@@ -251,12 +251,23 @@ pub enum FaultKind {
         /// The number of attempts during which the operator's machine may lose power.
         power_losses: u64,
     },
-    /// A node restarts with a state whose hash differs from that of the others, as soon as the cluster can do without it. The
-    /// fault has no effect if a node is impaired, or if this one has not flushed its state yet.
+    /// A node restarts with a state whose hash differs from that of the others, as soon as it has flushed that state
+    /// and has a further committed entry.
     Diverge {
         /// The node; the first one if there are several.
         who: FaultTarget,
     },
+    /// The states of an audited cluster are falsified so that no majority agrees. It must raise an alarm.
+    Divergence,
+    /// An acknowledged entry of an audited cluster is damaged while that is down. Its node must notice that, and keep all others.
+    Rot(LogRot),
+    /// A majority of the pods of an audited cluster loses its volumes. They must not found a second cluster.
+    LostVolumes,
+    /// All nodes of an audited cluster but one are rolled back, and that one has missed the entries of one group. So the shards
+    /// disagree with the system group. The cluster must raise an alarm, and serve again after an operator's command.
+    Disagreement,
+    /// Two of the three replicas of a data shard of an audited cluster die. It must continue from the third after an operator's command.
+    LostShard,
     /// An operator splits the cluster into the [shards of the plan](super::Plan::shards).
     Split {
         /// Leaves it to a process to begin when it stores so many bytes. It may end before.
@@ -337,6 +348,16 @@ impl FaultKind {
                 | Clone { .. }
         )
     }
+
+    /// Returns true if it strikes keys that its check writes and then demands, which takes an [audited](super::Trigger::Audited) cluster.
+    pub(super) fn needs_audit(&self) -> bool {
+        use FaultKind::*;
+        matches!(
+            self,
+            Divergence | Rot(_) | LostVolumes | Disagreement | LostShard
+        )
+    }
+
     /// Returns the target, or `None` for a fault that strikes no particular node.
     pub fn who(&self) -> Option<&FaultTarget> {
         match self {
@@ -380,6 +401,11 @@ impl FaultKind {
             | FaultKind::Alarm
             | FaultKind::RivalCluster
             | FaultKind::DividedFounders
+            | FaultKind::Divergence
+            | FaultKind::Rot(_)
+            | FaultKind::LostVolumes
+            | FaultKind::Disagreement
+            | FaultKind::LostShard
             | FaultKind::Kubectl { .. }
             | FaultKind::Move { .. }
             | FaultKind::SystemVoters { .. }

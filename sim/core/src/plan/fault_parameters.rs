@@ -163,3 +163,26 @@ impl Cut {
         }
     }
 }
+
+/// The most writes before a log is damaged.
+pub const ROT_WRITES_MAX: u64 = 24;
+
+/// The damage of an acknowledged entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LogRot {
+    /// The number of writes.
+    pub writes: u64,
+    /// The pause before each write, in milliseconds.
+    pub pause_ms: u64,
+    /// True if the nodes get SIGTERM right after the last write. Otherwise they lose power when they are idle.
+    pub stops_cleanly: bool,
+    /// The number of writes after the damaged one.
+    pub later_writes: u64,
+    /// True if the whole block of that write is damaged, and false for one byte.
+    pub loses_block: bool,
+    /// True if all nodes are damaged, and false for the first one.
+    pub strikes_all: bool,
+    /// The number of starts of the first node that are cut short after the damage.
+    pub cut_starts: u64,
+}

@@ -7,9 +7,9 @@ use serde::de::DeserializeOwned;
 use sisyphus::machine::SHARDS_MAX;
 
 use super::{
-    CLIENTS_MAX, ClientRole, Fault, FaultKind, Finale, NODES_MAX, OPERATIONS_PER_CLUSTER, PODS_MAX,
-    Plan, ROT_WRITES_MAX, SPARES, Trigger, Until, VERSION, api::ROLES_MAX, check_ranges,
-    first_version, kind,
+    CLIENTS_MAX, ClientRole, Fault, FaultKind, NODES_MAX, OPERATIONS_PER_CLUSTER, PODS_MAX, Plan,
+    ROT_WRITES_MAX, SPARES, Trigger, Until, VERSION, api::ROLES_MAX, check_ranges, first_version,
+    kind,
 };
 
 /// The largest accepted file, in bytes.
@@ -150,42 +150,22 @@ impl Plan {
     fn check_combinations(&self) -> Result<(), String> {
         let has_pods = self.deployment.chart().is_some();
         let has_administrator = self.api.roles.contains(&ClientRole::Administrator);
-        let defect = match self.finale {
-            _ if !(1..self.limits.election_ticks).contains(&self.limits.heartbeat_ticks) => {
-                "`limits.heartbeat_ticks` must be at least 1, and below `election_ticks`".to_owned()
-            }
+        let defect = if !(1..self.limits.election_ticks).contains(&self.limits.heartbeat_ticks) {
+            "`limits.heartbeat_ticks` must be at least 1, and below `election_ticks`".to_owned()
+        } else if has_administrator && !self.users && self.script.is_none() {
             // A script may end before its administrator has required them.
-            _ if has_administrator && !self.users && self.script.is_none() => {
-                "the role `administrator` requires logins: set `users` to true".to_owned()
-            }
-            _ if self.backups.is_some() && self.upgrade_ms.is_some() => {
-                "no release restores the version of `upgrade_ms`: remove it, or `backups`"
-                    .to_owned()
-            }
-            _ if self.backups.is_some() && self.previous_version => {
-                "no backup has the previous version: remove `previous_version`, or `backups`"
-                    .to_owned()
-            }
-            _ if has_pods && self.nodes > PODS_MAX as u64 => {
-                format!(
-                    "`nodes` is {}: a StatefulSet has at most {PODS_MAX} pods",
-                    self.nodes
-                )
-            }
-            _ if has_pods && (self.late_founder || self.beyond) => {
-                "`late_founder` and `beyond` must be false for a StatefulSet".to_owned()
-            }
-            Some(finale) if (finale == Finale::LostVolumes) != has_pods => {
-                "`finale` must be `lost-volumes` for a StatefulSet, and another one otherwise"
-                    .to_owned()
-            }
-            Some(Finale::Divergence | Finale::Rot(_)) if self.shards > 1 => {
-                "`finale` changes the data of the system group: `shards` must be 1".to_owned()
-            }
-            Some(Finale::Disagreement | Finale::LostShard) if self.shards == 1 => {
-                "`finale` needs data shards: `shards` must be above 1".to_owned()
-            }
-            _ => return Ok(()),
+            "the role `administrator` requires logins: set `users` to true".to_owned()
+        } else if self.backups.is_some() && self.upgrade_ms.is_some() {
+            "no release restores the version of `upgrade_ms`: remove it, or `backups`".to_owned()
+        } else if self.backups.is_some() && self.previous_version {
+            "no backup has the previous version: remove `previous_version`, or `backups`".to_owned()
+        } else if has_pods && self.nodes > PODS_MAX as u64 {
+            let nodes = self.nodes;
+            format!("`nodes` is {nodes}: a StatefulSet has at most {PODS_MAX} pods")
+        } else if has_pods && (self.late_founder || self.beyond) {
+            "`late_founder` and `beyond` must be false for a StatefulSet".to_owned()
+        } else {
+            return Ok(());
         };
         Err(defect)
     }
@@ -197,8 +177,19 @@ impl Plan {
                 (Trigger::Event { nth: 0, .. }, _) => {
                     "when.nth` is 0: events are counted from 1".to_owned()
                 }
-                (when, what)
-                    if when.is_late() && (fault.until != Until::Never || !what.can_last()) =>
+                (when, what) if what.needs_audit() != (*when == Trigger::Audited) => {
+                    let kinds =
+                        "`rot`, `divergence`, `disagreement`, `lost-shard` and `lost-volumes`";
+                    format!("when` must be `audited` for {kinds}, and for no other fault")
+                }
+                (_, FaultKind::Divergence | FaultKind::Rot(_)) if self.shards > 1 => {
+                    "what` changes the data of the system group: `shards` must be 1".to_owned()
+                }
+                (_, FaultKind::Disagreement | FaultKind::LostShard) if self.shards == 1 => {
+                    "what` needs data shards: `shards` must be above 1".to_owned()
+                }
+                (Trigger::Healing | Trigger::Settled, what)
+                    if fault.until != Until::Never || !what.can_last() =>
                 {
                     "when` is after the fault phase: use a fault that lasts, and `never` ends"
                         .to_owned()

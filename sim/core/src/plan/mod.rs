@@ -9,7 +9,7 @@
 //! * [`model`]: the behaviour of disks, links and clients without faults.
 //! * [`api`]: the clients of the whole API.
 //! * [`backups`]: the schedule of backups, restores, and the remedies for disasters.
-//! * [`deployment`]: the way in which servers are started; [`finale`]: a last fault beyond the budget.
+//! * [`deployment`]: the way in which servers are started.
 //! * [`generate`]: the generation of a plan from a seed.
 //! * [`script`]: the operations that clients run, and their times, if they are not the whole workload. A shrunk
 //!   plan has one, so that the remaining operations keep their times.
@@ -31,7 +31,6 @@ mod fault;
 mod fault_kind;
 mod fault_parameters;
 mod file;
-mod finale;
 mod first_version;
 mod generate;
 mod model;
@@ -60,9 +59,10 @@ pub use difference::difference;
 pub use display::{kind, show, variety};
 pub use fault::{Condition, Fault, Trigger, Until};
 pub use fault_kind::FaultKind;
-pub use fault_parameters::{Corruption, Cut, Direction, FaultTarget, FileKind};
+pub use fault_parameters::{
+    Corruption, Cut, Direction, FaultTarget, FileKind, LogRot, ROT_WRITES_MAX,
+};
 pub use file::{from_json, read_plan};
-pub use finale::{Finale, LogRot, ROT_WRITES_MAX};
 pub use first_version::changed_meaning;
 pub use generate::disable_features;
 pub use model::{DiskModel, Hold, LinkModel, Release, Workload};
@@ -72,6 +72,9 @@ pub use script::{ScheduledOp, Script};
 
 /// The most messages and syncs in a row that a request needs: a transaction over shards takes four rounds through leaders.
 const STEPS_PER_REQUEST: u64 = 16;
+
+/// The syncs of a step that no fast majority can take over: with small segments, a batch also begins a new one.
+const SYNCS_PER_STEP: u64 = 4;
 
 /// The timeout for requests to a healthy cluster, in milliseconds. A request through a follower takes six messages and two syncs
 /// in sequence: about 80 ms with the slowest links and drives that are drawn for a healthy cluster. This is
@@ -181,9 +184,6 @@ pub struct Plan {
     /// The time for which the healed cluster is left alone before its last checks, in hours.
     #[serde(default, skip_serializing_if = "is_default")]
     pub idle_hours: u64,
-    /// The fault after the last checks.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub finale: Option<Finale>,
     /// Enables rare but legal behaviour of servers at some places.
     #[serde(default)]
     pub buggify: bool,
@@ -303,6 +303,10 @@ impl Plan {
         let lasting = self.faults.iter().filter(|it| it.until == Until::Never);
         let step_ms = lasting.map(|fault| match &fault.what {
             FaultKind::Links { link, .. } => link.delay_us_max / 1_000,
+            FaultKind::Disks {
+                who: FaultTarget::All,
+                disk,
+            } => SYNCS_PER_STEP * disk.sync_us_max / 1_000,
             FaultKind::Disks { disk, .. } => disk.sync_us_max / 1_000,
             FaultKind::Pause { slice_ms, .. } => *slice_ms,
             _ => 0,

@@ -111,7 +111,7 @@ fn many_crashes_wait_for_an_event_or_a_condition() {
                 Trigger::At { .. } => on_time += 1,
                 Trigger::Event { .. } => on_event += 1,
                 Trigger::State { .. } => on_condition += 1,
-                Trigger::Healing | Trigger::Settled => {}
+                Trigger::Healing | Trigger::Settled | Trigger::Audited => {}
             }
         }
     }

@@ -14,7 +14,7 @@ use crate::{
     client::{CallError, RequestSender, key, outcome_of, request_of},
     draw::{Stream, draw},
     oracle::{OracleResult, Violation, ablation::counted, exchange::Exchange},
-    plan::{CLIENTS_MAX, Finale, Trigger},
+    plan::{CLIENTS_MAX, Trigger},
     world::World,
 };
 
@@ -30,6 +30,13 @@ const LAST_KEY: &[u8] = b"last";
 /// The time for all final checks, in deadlines of one of them.
 const DEADLINES_MAX: u64 = 50;
 
+/// The end of the checks of a healed cluster.
+enum Audit {
+    Passed,
+    /// The cluster has lost data, so its stores cannot be compared with the history.
+    Omitted,
+}
+
 impl World {
     /// Runs the final checks on a client's machine. A wait that lacks a deadline ends here, so that its plan can be shrunk.
     pub(super) async fn judge(self: Arc<Self>) -> OracleResult {
@@ -41,8 +48,8 @@ impl World {
                 return Box::pin(self.check_beyond()).await;
             }
             match verdict? {
-                Some(finale) => Box::pin(self.run_finale(finale)).await,
-                None => Ok(()),
+                Audit::Passed => Box::pin(self.check_finale()).await,
+                Audit::Omitted => Ok(()),
             }
         };
         let limit = Duration::from_millis(limit_ms) + self.idle_time();
@@ -50,8 +57,8 @@ impl World {
         verdict.unwrap_or_else(|_| Err(self.stuck("the final checks do not end")))
     }
 
-    /// Heals a core and then everything, checks liveness, and audits the result. Returns the finale, if that is due.
-    async fn heal_and_check(self: Arc<Self>) -> Result<Option<Finale>, Violation> {
+    /// Heals a core and then everything, checks liveness, audits the result, and restarts all nodes.
+    async fn heal_and_check(self: Arc<Self>) -> Result<Audit, Violation> {
         for index in self.plan.faults_at(&Trigger::Healing) {
             self.inject_late(index);
         }
@@ -60,7 +67,7 @@ impl World {
         self.heal(&outage.faults);
         let healed_us = self.now_us();
         if self.is_beyond() {
-            return Ok(None);
+            return Ok(Audit::Omitted);
         }
         self.restart_removed();
         Box::pin(self.check_core(outage)).await?;
@@ -78,7 +85,7 @@ impl World {
             });
             let last = self.read_all(self.deadline()).await?;
             self.await_agreement(self.deadline()).await?;
-            return self.check_history(&last).map(|()| None);
+            return self.check_history(&last).map(|()| Audit::Omitted);
         }
         counted(self.backups.await_backup(healed_us).await)?;
         counted(Box::pin(self.check_shard_archive()).await)?;
@@ -104,15 +111,8 @@ impl World {
         self.check_history(&last)?;
         let alarms = self.corruption_alarms();
         counted(self.audit().await)?;
-
-        // The finales count every node as a voter.
-        let voters = self.agreed_roster().membership.voters;
-        let do_all_vote = self.node_ids().iter().all(|node| voters.contains(node));
-        let finale = self.plan.finale.filter(|_| do_all_vote);
-        if finale.is_none() {
-            Box::pin(self.check_restart(alarms)).await?;
-        }
-        Ok(finale)
+        Box::pin(self.check_restart(alarms)).await?;
+        Ok(Audit::Passed)
     }
 
     /// Checks that the nodes that are asked take a write before the deadline.

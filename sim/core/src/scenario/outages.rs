@@ -5,6 +5,7 @@
 //! | a data shard is cut everywhere | the keys of the other shards, their watches, transactions on them, and leases |
 //! | the system group is cut everywhere | the data shards come to keep their leaders (`quorum_outages`) |
 //! | the disks of a shard's majority are crowded | it takes no puts, and those nodes get no replica (`scarce_space`) |
+//! | all disks take about an election timeout for a sync | the cluster serves, also after a restart of its leader |
 //! | a clone starts | it exits |
 //! | any other | that of the [core](super::core). The replicas of a dead node are rebuilt, and no other voter is removed |
 //!
@@ -81,6 +82,10 @@ impl World {
             }
             (FaultKind::Crowd { .. }, _) if shard != SHARD => {
                 self.check_scarce_space(index, nodes, rng).await
+            }
+            (FaultKind::Disks { .. }, _) if is_everywhere => {
+                self.restart(self.group(SHARD, |group| group.leader()).as_slice());
+                self.check_service(|_| true).await
             }
             (FaultKind::Clone { .. }, [node]) if self.node_ids().len() >= 2 => {
                 as_process(Box::pin(

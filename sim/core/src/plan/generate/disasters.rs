@@ -48,8 +48,8 @@ struct DisasterGenerator<'a> {
     rng: Rng,
 }
 
-/// Adds backups, disasters and divergence to their shares of the plans.
-pub(super) fn add_disasters(plan: &mut Plan, mut rng: Rng) {
+/// Adds backups, disasters and divergence to their shares of the plans. In a reckless one any number of states diverge.
+pub(super) fn add_disasters(plan: &mut Plan, is_reckless: bool, mut rng: Rng) {
     let has_tokens = plan.users && !plan.api.jwt;
     let has_backups = rng.chance(if has_tokens {
         BACKUPS_WITH_TOKENS
@@ -67,6 +67,10 @@ pub(super) fn add_disasters(plan: &mut Plan, mut rng: Rng) {
     let mut generator = DisasterGenerator { plan, rng };
     if has_backups && !generator.plan.previous_version && Feature::Backups.is_enabled() {
         generator.backups();
+    } else if diverges && is_reckless {
+        for _ in 0..generator.rng.between(1, 3) {
+            generator.divergence();
+        }
     } else if diverges && [3, 5].contains(&generator.plan.nodes) {
         // Of four nodes, a snapshot could spread the false state to two, and no majority would agree.
         generator.divergence();

@@ -190,7 +190,6 @@ pub(super) fn plan(seed: u64) -> Plan {
         faults: Vec::new(),
 
         idle_hours: 0,
-        finale: None,
         // A quarter of the buggify sites are active in such a run.
         buggify: part(11).chance(0.5),
         reseed: None,
@@ -251,7 +250,7 @@ pub(super) fn plan(seed: u64) -> Plan {
         upgrade(&mut plan, &mut part(62));
     }
     shapes::choose_version(&mut plan, &mut part(98));
-    disasters::add_disasters(&mut plan, part(90));
+    disasters::add_disasters(&mut plan, is_reckless, part(90));
     one_node::add_faults(&mut plan, scapegoat, part(92));
     deployments::add_faults(&mut plan, steps, &mut part(96));
     shards::add_operators(&mut plan, part(73));
@@ -270,6 +269,7 @@ pub(super) fn plan(seed: u64) -> Plan {
     if let Some(kind) = outage {
         outages::add(&mut plan, kind);
     }
+    quiet_phase::add_finale(&mut plan, &mut part(103));
     if kinds.is_empty() {
         // Such clients are owed every response.
         plan.workload.timeout_ms = plan.workload.timeout_ms.max(HEALTHY_TIMEOUT_MS);

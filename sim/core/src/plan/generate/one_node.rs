@@ -78,7 +78,9 @@ pub(super) fn add_faults(plan: &mut Plan, scapegoat: Option<NodeId>, mut rng: Rn
         Feature::ForeignClusters => true,
         // Others than the final check would read the value, which a node may serve until it has verified its data.
         Feature::WrongValues => {
-            plan.nodes >= 3 && plan.backups.is_none() && plan.api.roles.is_empty()
+            (plan.nodes >= 3 || scapegoat.is_none())
+                && plan.backups.is_none()
+                && plan.api.roles.is_empty()
         }
         _ => plan.nodes >= 3,
     };

@@ -5,7 +5,7 @@ use sisyphus::types::NodeId;
 
 use crate::{
     draw::{Stream, draw},
-    plan::{Cut, Fault, FaultKind, FaultTarget, Plan, Trigger, Until},
+    plan::{Cut, DiskModel, Fault, FaultKind, FaultTarget, Plan, Trigger, Until},
 };
 
 /// The choice of the minority and of its fault.
@@ -13,6 +13,9 @@ const LEFT_OUT: Stream = Stream::new("left out");
 
 /// The choice of the node or the shard of an outage.
 const OUTAGE: Stream = Stream::new("struck by an outage");
+
+/// The number of election timeouts for a start, an election and a write on disks that are as slow as one.
+const SLOW_ELECTION_TIMEOUTS: u64 = 600;
 
 /// The part of a cluster that fails, under its name in plans of version 1.
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -26,6 +29,7 @@ pub(in crate::plan) enum OutageKind {
     SystemGroup,
     Clone,
     DividedFounders,
+    SlowDisks,
 }
 
 /// Keeps a minority down, cut off, deaf or mute, in half of the plans.
@@ -88,6 +92,17 @@ pub(in crate::plan) fn add(plan: &mut Plan, kind: OutageKind) {
             data_shard,
         ),
         OutageKind::Clone => (FaultKind::Clone { who }, 0),
+        OutageKind::SlowDisks => {
+            let sync_us = rng.between(500, 2_000) * plan.election_ms();
+            let disk = DiskModel {
+                sync_us_min: sync_us,
+                sync_us_max: sync_us,
+                ..plan.disk
+            };
+            let who = FaultTarget::All;
+            plan.liveness_ms += SLOW_ELECTION_TIMEOUTS * plan.election_ms();
+            (FaultKind::Disks { who, disk }, 0)
+        }
         OutageKind::DividedFounders => {
             return plan.add_fault(
                 Trigger::At { ms: 0 },

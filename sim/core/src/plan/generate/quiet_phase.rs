@@ -5,7 +5,7 @@ use sisyphus::rng::Rng;
 use super::{Feature, outages::OutageKind};
 use crate::{
     draw::log_uniform,
-    plan::{Deployment, Finale, LogRot, Plan, ROT_WRITES_MAX},
+    plan::{Deployment, FaultKind, LogRot, Plan, ROT_WRITES_MAX, Trigger, Until},
 };
 
 /// The share of runs with each kind of outage, among those that can have it.
@@ -42,10 +42,13 @@ const LASTING_CLONE: f64 = 0.04;
 /// The share of the remaining runs in which two clusters of one name are founded.
 const DIVIDED_FOUNDERS: f64 = 0.03;
 
+/// The share of the remaining runs in which all disks become slow.
+const SLOW_DISKS: f64 = 0.05;
+
 /// The share of StatefulSets that lose most of their volumes in the end.
 const LOST_VOLUMES: f64 = 0.7;
 
-/// Gives idle hours and a finale to their shares of the plans. Returns the outage, which is added after all other faults.
+/// Gives idle hours to their share of the plans. Returns the outage, which is added after all other faults.
 pub(super) fn choose(plan: &mut Plan, rng: &mut Rng) -> Option<OutageKind> {
     let cuts_link = rng.chance(OUTAGE) && plan.nodes >= 3;
     let loses_shard = rng.chance(OUTAGE) && plan.nodes >= 2 && plan.shards >= 3;
@@ -68,19 +71,26 @@ pub(super) fn choose(plan: &mut Plan, rng: &mut Rng) -> Option<OutageKind> {
         _ if has_peers && rng.chance(DIVIDED_FOUNDERS) => {
             Some(OutageKind::DividedFounders).filter(|_| Feature::ForeignClusters.is_enabled())
         }
+        _ if plan.nodes >= 2 && rng.chance(SLOW_DISKS) => Some(OutageKind::SlowDisks),
         _ => None,
     };
 
     if rng.chance(IDLE) && Feature::IdleHours.is_enabled() {
         plan.idle_hours = log_uniform(rng, 2, 72);
     }
-    plan.finale = finale(plan, rng).filter(|_| Feature::Finales.is_enabled());
     outage.filter(|_| Feature::Outages.is_enabled())
 }
 
-fn finale(plan: &Plan, rng: &mut Rng) -> Option<Finale> {
+/// Adds a fault of the audited cluster to a share of the plans.
+pub(super) fn add_finale(plan: &mut Plan, rng: &mut Rng) {
+    if let Some(what) = finale(plan, rng).filter(|_| Feature::Finales.is_enabled()) {
+        plan.add_fault(Trigger::Audited, what, Until::Never);
+    }
+}
+
+fn finale(plan: &Plan, rng: &mut Rng) -> Option<FaultKind> {
     if plan.deployment.chart().is_some() {
-        return rng.chance(LOST_VOLUMES).then_some(Finale::LostVolumes);
+        return rng.chance(LOST_VOLUMES).then_some(FaultKind::LostVolumes);
     }
     // The tools of an operator know no newer cluster version.
     if plan.beyond || plan.upgrade_ms.is_some() {
@@ -89,13 +99,13 @@ fn finale(plan: &Plan, rng: &mut Rng) -> Option<Finale> {
     // The other finales need a disk that has all keys.
     if plan.shards > 1 {
         return match plan.nodes >= 3 && rng.chance(DISAGREEMENT) {
-            true => Some(Finale::Disagreement),
-            false => rng.chance(LOST_SHARD).then_some(Finale::LostShard),
+            true => Some(FaultKind::Disagreement),
+            false => rng.chance(LOST_SHARD).then_some(FaultKind::LostShard),
         };
     }
     match rng.chance(ROT) {
-        true => Some(Finale::Rot(log_rot(rng))),
-        false => (plan.nodes > 1 && rng.chance(DIVERGENCE)).then_some(Finale::Divergence),
+        true => Some(FaultKind::Rot(log_rot(rng))),
+        false => (plan.nodes > 1 && rng.chance(DIVERGENCE)).then_some(FaultKind::Divergence),
     }
 }
 

@@ -1,6 +1,6 @@
-//! The [finale](Finale) of a run: a fault beyond the budget, after all other checks. The usual oracles have ended by then.
+//! The *finale* of a run: the fault that waits for the [audit](Trigger::Audited). The usual oracles have ended by then.
 //!
-//! Damage, rollbacks and lost machines also strike any number of nodes among the other faults, and `beyond` judges that. But then nobody
+//! Damage, rollbacks, false states and lost machines also strike any number of nodes among the other faults, and `beyond` judges that. But then nobody
 //! knows which writes must survive, so it can demand only service. A finale writes the keys itself, and demands each of them. It runs
 //! last so that its run has the audit too.
 //!
@@ -27,7 +27,7 @@ use tokio::time::sleep;
 
 use crate::{
     oracle::{OracleResult, Violation},
-    plan::Finale,
+    plan::{FaultKind, Trigger},
     world::{POLL, World},
 };
 
@@ -40,21 +40,27 @@ fn own_name(key: &Bytes) -> Txn {
 }
 
 impl World {
-    /// Runs a finale on the audited cluster, whose nodes have stopped.
-    pub(super) async fn run_finale(self: &Arc<Self>, finale: Finale) -> OracleResult {
+    /// Injects the first fault that waits for the audit, if all members are intact voters, and checks its demands.
+    pub(super) async fn check_finale(self: &Arc<Self>) -> OracleResult {
+        let Some(&index) = self.plan.faults_at(&Trigger::Audited).first() else {
+            return Ok(());
+        };
         let nodes = self.node_ids();
-        if !self.impaired().is_empty() || !nodes.iter().all(|node| self.is_sound(*node)) {
+        let voters = self.agreed_roster().membership.voters;
+        let is_fit = |node: &NodeId| voters.contains(node) && self.is_sound(*node);
+        if !self.impaired().is_empty() || !nodes.iter().all(is_fit) {
             return Ok(());
         }
         self.exceed_budget();
-        self.tell("finale", || "the last fault begins".to_owned());
-        match finale {
-            Finale::Divergence if nodes.len() > 1 => self.check_divergence(&nodes).await,
-            Finale::Divergence => Ok(()),
-            Finale::Rot(rot) => Box::pin(self.check_rot(&nodes, rot)).await,
-            Finale::Disagreement => Box::pin(self.check_disagreement(&nodes)).await,
-            Finale::LostShard => Box::pin(self.check_lost_shard_for_good(&nodes)).await,
-            Finale::LostVolumes => self.check_lost_volumes(&nodes).await,
+        self.inject_late(index);
+        nodes.iter().for_each(|node| self.stop(*node));
+        match self.plan.faults[index].what {
+            FaultKind::Divergence if nodes.len() > 1 => self.check_divergence(&nodes).await,
+            FaultKind::Rot(rot) => Box::pin(self.check_rot(&nodes, rot)).await,
+            FaultKind::Disagreement => Box::pin(self.check_disagreement(&nodes)).await,
+            FaultKind::LostShard => Box::pin(self.check_lost_shard_for_good(&nodes)).await,
+            FaultKind::LostVolumes => self.check_lost_volumes(&nodes).await,
+            _ => Ok(()),
         }
     }
 

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use super::REQUEST_TIMEOUT;
 use crate::{
     draw::{Stream, draw},
-    world::{World, processes::Falsification},
+    world::{World, failure_policy::Copies, processes::Falsification},
 };
 
 /// The choice whether the operator acts before the faults have ended.
@@ -29,9 +29,15 @@ const INTERVAL: Duration = Duration::from_millis(250);
 const LOOKS_MAX: u32 = 240;
 
 impl World {
-    /// Records that the state of `victim` is falsified, and has an operator watch the cluster.
+    /// Records that the state of `victim` is falsified, and has an operator watch the cluster. The right state is owed only if
+    /// it is the first false one, and a majority is intact.
     pub(super) fn begin_falsehood(self: &Arc<Self>, victim: NodeId, how: Falsification) {
+        if self.victim().is_some() || !self.has_core_beside(&[victim].into()) {
+            self.saw("a state was falsified without an intact majority");
+            self.exceed_budget();
+        }
         self.with_node(victim, |state| state.falsified = Some(how));
+        self.weigh_loss(Copies::None);
         for group in self.monitor.lock().groups.values_mut() {
             group.copies.clear();
         }

@@ -21,7 +21,7 @@ use crate::{
     stored_state::{committed_tail, falsify},
     trace::EventSource,
     workbench::Workbench,
-    world::{World, failure_policy::Copies, processes::Falsification},
+    world::{World, processes::Falsification},
 };
 
 /// Returns true if a millisecond more in an entry changes no deadline of a key, neither in it nor in the next one.
@@ -36,10 +36,10 @@ fn is_timeless(entry: &Entry, next: Option<&Entry>) -> bool {
 }
 
 impl World {
-    /// Falsifies the state of `node`, on behalf of the fault with this index, as soon as the cluster can do without it.
+    /// Falsifies the state of `node`, on behalf of the fault with this index.
     pub(in crate::world) async fn diverge(self: Arc<Self>, fault: usize, node: NodeId) {
         let tail = loop {
-            if self.is_healed() || !self.is_present(node) || !self.impaired().is_empty() {
+            if self.is_healed() || !self.is_present(node) {
                 return;
             }
             match self.stop_with_tail(node).await {
@@ -52,8 +52,7 @@ impl World {
         let bench = Workbench::new(node, &mut self.operator_rng(fault));
         bench.drive.load(drive);
         let falsified = bench.run(|disk| falsify(disk, limits, tail, 1)).await;
-        let is_untouched = self.is_sound(node) && self.impaired().is_empty();
-        if falsified.flatten().is_some() && is_untouched {
+        if falsified.flatten().is_some() && self.is_sound(node) {
             drive.load(&bench.drive);
             self.begin_falsehood(node, Falsification::Hash);
             let detail = || json!({ "text": format!("the state of {node} is falsified") });
@@ -78,10 +77,10 @@ impl World {
         tail
     }
 
-    /// Returns the status of a node that runs, and that the cluster can do without.
+    /// Returns the status of a node that runs, and whose files can be read.
     fn damageable_status(&self, node: NodeId) -> Option<RaftStatus> {
         let raft = self.server(node)?.standing(SHARD);
-        raft.filter(|_| self.tolerates_loss_of(node, Copies::Majority) && self.is_sound(node))
+        raft.filter(|_| self.is_sound(node))
     }
 
     /// Returns the committed entries that the flushed state of `node` lacks, up to one whose log time may be wrong.

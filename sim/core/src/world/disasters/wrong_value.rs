@@ -18,7 +18,7 @@ use super::{PAUSE, REQUEST_TIMEOUT};
 use crate::{
     oracle::Violation,
     trace::EventSource,
-    world::{World, failure_policy::Copies, processes::Falsification},
+    world::{World, processes::Falsification},
 };
 
 /// The key, which is outside the ranges of all clients.
@@ -42,10 +42,7 @@ impl World {
                 if let Some(group) = self.monitor.lock().groups.get_mut(&SHARD) {
                     group.value_written = group.executed;
                 }
-            } else if self.impaired().is_empty()
-                && self.tolerates_loss_of(node, Copies::One)
-                && self.drive(node).falsify("shard-", VALUE)
-            {
+            } else if self.drive(node).falsify("shard-", VALUE) {
                 self.begin_falsehood(node, Falsification::Value);
                 let detail = || json!({ "text": format!("a value of {node} is falsified") });
                 self.note(EventSource::World, "value-falsified", &[node.0], detail);

@@ -65,6 +65,12 @@ impl World {
             FaultKind::Rollback { file_ms: None, .. } | FaultKind::Clone { .. } => {
                 self.copy_directory(index, nodes[0]);
             }
+            // Their checks carry them out, between the writes that they demand.
+            FaultKind::Divergence
+            | FaultKind::Rot(_)
+            | FaultKind::LostVolumes
+            | FaultKind::Disagreement
+            | FaultKind::LostShard => {}
             // It strikes at its end.
             FaultKind::NeededDamage { .. } => {}
             FaultKind::Resign { .. } => each(&|node| self.resign(node)),
@@ -265,6 +271,11 @@ impl World {
             | FaultKind::DividedFounders
             | FaultKind::UpdateMember { .. }
             | FaultKind::Kubectl { .. }
+            | FaultKind::Divergence
+            | FaultKind::Rot(_)
+            | FaultKind::LostVolumes
+            | FaultKind::Disagreement
+            | FaultKind::LostShard
             | FaultKind::Resign { .. }
             | FaultKind::Replace { .. }
             | FaultKind::Grow
