@@ -9,8 +9,10 @@ use crate::types::{Index, LogPosition, NodeId};
 /// The largest number of unanswered read-index requests.
 const READ_REQUESTS_MAX: usize = 4096;
 
-/// The age at which the oldest of so many counts as lost, in microseconds.
+/// The age at which the oldest of so many counts as lost, in microseconds. It doubles with each loss in a row, up to so many times,
+/// since the link may only be slow.
 const READ_PATIENCE_US: u64 = 200_000;
+const READ_DOUBLINGS: u32 = 3;
 
 /// A follower of its term's leader, or of none yet.
 #[derive(Debug)]
@@ -38,6 +40,8 @@ pub(super) struct Follower {
     reads: Vec<u64>,
     /// Read-index requests without an answer, oldest first.
     read_requests: VecDeque<ReadRequest>,
+    /// The number of those that were given up since the last answer.
+    lost_requests: u32,
 }
 
 /// A read-index request on behalf of all reads that waited.
@@ -66,6 +70,7 @@ impl Follower {
             is_vote_pending: false,
             reads: Vec::new(),
             read_requests: VecDeque::new(),
+            lost_requests: 0,
         }
     }
 
@@ -128,9 +133,11 @@ impl Follower {
         };
         if self.read_requests.len() >= READ_REQUESTS_MAX.min(shared.reads_max) {
             // A lost read is asked again at once. If it displaced a young request, each would go just before its answer.
-            if shared.now_us < self.read_requests[0].sent_us + READ_PATIENCE_US {
+            let patience_us = READ_PATIENCE_US << self.lost_requests.min(READ_DOUBLINGS);
+            if shared.now_us < self.read_requests[0].sent_us + patience_us {
                 return;
             }
+            self.lost_requests = self.lost_requests.saturating_add(1);
             let lost = self.read_requests.pop_front().map(|request| request.reads);
             shared.out.reads_lost.extend(lost.unwrap_or_default());
         }
@@ -367,6 +374,7 @@ impl Follower {
             .iter()
             .position(|request| request.nonce == nonce);
         if let Some(request) = position.and_then(|at| self.read_requests.remove(at)) {
+            self.lost_requests = 0;
             let reads = request.reads.into_iter().map(|id| (id, index));
             shared.out.reads.extend(reads);
             // Without this the reads would wait for the next message that carries the commit index.
