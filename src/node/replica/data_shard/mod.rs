@@ -61,7 +61,9 @@ pub(super) struct DataDuties {
     led_ticks: usize,
     /// The number of ticks for which this node has been unable to apply entries of the system group.
     stalled_ticks: u64,
-    /// The number of times that it has given the shard up since this node last followed the system group.
+    /// The number of ticks for which it has followed the system group without that.
+    calm_ticks: u32,
+    /// The number of times that it has given the shard up since this node last did so for a while. Slow disks stall again and again.
     vain_handovers: u32,
     /// The receiver of its attempts to hand over for balance, and their number.
     handovers: (NodeId, u32),
@@ -97,6 +99,7 @@ impl DataDuties {
             report: None,
             led_ticks: 0,
             stalled_ticks: 0,
+            calm_ticks: 0,
             vain_handovers: 0,
             handovers: (NodeId(0), 0),
             yielded: 0,
@@ -155,7 +158,13 @@ impl DataDuties {
         } else {
             0
         };
-        if !is_stalled && self.system.board.leaderless_since_us().is_none() {
+        let is_calm = !is_stalled && self.system.board.leaderless_since_us().is_none();
+        self.calm_ticks = if is_calm {
+            self.calm_ticks.saturating_add(1)
+        } else {
+            0
+        };
+        if self.calm_ticks >= SYSTEM_TIMEOUTS * group.limits.election_ticks {
             self.vain_handovers = 0;
         }
         let Some(proposed) = self.sequencer.proposed() else {
@@ -221,7 +230,7 @@ impl DataDuties {
         let lacks_leader = lacks_leader || group.findings.is_cut_off.load(Relaxed);
         let doublings = self.vain_handovers.saturating_sub(PROMPT_HANDOVERS);
         let doublings_max =
-            rare::bound("doublings of a handover", DOUBLINGS_MAX as usize, 1) as u32;
+            rare::bound("doublings of a handover", DOUBLINGS_MAX as usize, 4) as u32;
         let has_led_long = self.led_ticks as u64 >= ticks << doublings.min(doublings_max);
         let has_timed_out = self.sequencer.take_timeout() && doublings == 0;
         has_timed_out || (lacks_leader || self.stalled_ticks >= ticks) && has_led_long

@@ -234,7 +234,10 @@ impl Sequencer {
 
     /// Gives the requests of a complete allocation their revisions.
     fn assign(&mut self, group: &RaftGroup, allocation: Allocation) {
-        self.needed = Duration::from_micros(group.now_us().saturating_sub(allocation.began_us));
+        // A refusal says nothing about the time of a commit.
+        if !matches!(allocation.result, Some(Ok(None))) {
+            self.needed = Duration::from_micros(group.now_us().saturating_sub(allocation.began_us));
+        }
         let Some(Ok(Some((index, last)))) = allocation.result else {
             rare::probe("a shard got no revisions");
             self.has_timed_out = matches!(allocation.result, Some(Err(Elapsed)));
