@@ -28,8 +28,10 @@ pub(super) fn with_tail(
     through: Index,
     tail: &[Entry],
 ) -> ReferenceStore {
-    let mut store = reference.until(through);
-    for entry in tail {
+    // Of the entries that were applied, the reference store knows the refusals for which it has no rule of its own.
+    let applied = tail.partition_point(|entry| reference.has_applied(entry.at));
+    let mut store = reference.until(through + applied as u64);
+    for entry in &tail[applied..] {
         let (log_time_ms, data) = match &entry.payload {
             Payload::Command { log_time_ms, data } => (*log_time_ms, data.clone()),
             _ => (0, Bytes::new()),

@@ -22,7 +22,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use bytes::Bytes;
 use sisyphus::{
     machine::{KeyRange, KeyValue, Page, Query, Refusal, Reply, Txn},
-    types::{Index, RequestId, Revision},
+    types::{Index, LogPosition, RequestId, Revision},
 };
 use sisyphus_sim_core::api::has_unique_values;
 
@@ -165,6 +165,16 @@ impl ReferenceStore {
             }
         }
         store
+    }
+
+    /// Returns true if the store has applied this entry, in a cluster without shards.
+    pub fn has_applied(&self, at: LogPosition) -> bool {
+        let own = self.steps.iter().rev().map_while(|step| match step {
+            ReferenceStep::Entry(entry) => Some(entry),
+            _ => None,
+        });
+        own.filter(|entry| entry.sharded.is_none())
+            .any(|entry| entry.at == at)
     }
 
     /// Drops the changes of the last entry that follow a revision.
