@@ -178,6 +178,10 @@ impl Oracles for OracleSet {
                 api.started(reference, node);
                 Ok(())
             }),
+            Event::Installed { .. } => self.timeline.in_turn(move |_, api| {
+                api.installed(node);
+                Ok(())
+            }),
             _ => Ok(()),
         }
     }

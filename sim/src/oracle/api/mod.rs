@@ -144,6 +144,13 @@ impl ApiOracles {
         }
     }
 
+    /// Records that a node has installed a snapshot, which does not tell whose call has created a key in a queue.
+    pub fn installed(&mut self, node: NodeId) {
+        for call in self.calls.values_mut() {
+            call.is_ambiguous |= call.facts.node == node && call.facts.request.is_blocking();
+        }
+    }
+
     /// Records a proposal.
     pub fn stamped(&mut self, at: LogPosition, now_us: u64) {
         self.retention.stamped(at, now_us);
