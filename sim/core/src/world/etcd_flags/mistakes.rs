@@ -125,7 +125,7 @@ impl World {
 
     /// Starts a member that is down with the flags of another one, or on an empty disk.
     pub(super) async fn start_member_wrongly(self: &Arc<Self>, node: NodeId) {
-        if !self.is_known_everywhere(node) {
+        if !self.is_known_everywhere(node) || self.never_started().contains(&node) {
             return;
         }
         let rng = &mut self.mistake_rng();
