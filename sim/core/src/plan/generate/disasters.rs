@@ -77,6 +77,13 @@ pub(super) fn add_disasters(plan: &mut Plan, is_reckless: bool, mut rng: Rng) {
     }
 }
 
+/// Has the servers keep more entries than a run writes.
+pub(super) fn keep_whole_logs(plan: &mut Plan) {
+    let usual = Limits::default();
+    plan.limits.log_entries_kept = usual.log_entries_kept;
+    plan.limits.log_bytes_kept = usual.log_bytes_kept;
+}
+
 impl DisasterGenerator<'_> {
     fn backups(&mut self) {
         let rng = &mut self.rng;
@@ -241,9 +248,7 @@ impl DisasterGenerator<'_> {
 
     /// Keeps whole logs, and replaces a founder before `ms`. A replica that is outvoted then could apply entries of other members again.
     fn rebuild_from_log(&mut self, ms: u64) {
-        let usual = Limits::default();
-        self.plan.limits.log_entries_kept = usual.log_entries_kept;
-        self.plan.limits.log_bytes_kept = usual.log_bytes_kept;
+        keep_whole_logs(self.plan);
         let who = FaultTarget::Nodes(vec![self.node()]);
         let when = Trigger::At { ms: ms / 2 };
         self.plan

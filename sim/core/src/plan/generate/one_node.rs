@@ -5,10 +5,10 @@
 use sisyphus::node::ROLL_CALL_MS;
 use sisyphus::{config::Limits, rng::Rng, types::NodeId};
 
-use super::Feature;
+use super::{Feature, disasters::keep_whole_logs};
 use crate::{
     draw::log_uniform,
-    plan::{Corruption, Cut, Deployment, FaultKind, FaultTarget, Plan, Trigger, Until},
+    plan::{Corruption, Cut, Deployment, FaultKind, FaultTarget, NodeEvent, Plan, Trigger, Until},
 };
 
 /// The share of runs with each kind of episode, among those that can have it.
@@ -21,10 +21,15 @@ const GROWN: f64 = 0.3;
 const APART: f64 = 0.5;
 
 /// The share of rollbacks that exceed the fault budget.
-const BEYOND: f64 = 0.4;
+const BEYOND: f64 = 0.6;
 
 /// The share of those whose lost history is so long that it has more entries than the other one when they meet.
 const LONG_HISTORY: f64 = 0.7;
+
+/// The clients of a burst; the operations of each that make such a history long; and those of each when the histories meet.
+const BURST_CLIENTS: u64 = 12;
+const LOST_OPERATIONS: u64 = 60;
+const LAST_OPERATIONS: u64 = 8;
 
 /// The share of episodes whose holder returns only after the victim.
 const LATE_HOLDER: f64 = 0.25;
@@ -233,9 +238,11 @@ impl EpisodeGenerator<'_> {
         self.depose_briefly();
     }
 
-    /// Adds a rollback. Beyond the budget the victim and the laggers go on without the holder, perhaps in its term.
+    /// Adds a rollback. Beyond the budget the victim and the laggers go on without the holders, perhaps in their term. That takes an odd
+    /// number of nodes.
     fn rollback(&mut self) {
         let is_beyond = self.rng.chance(BEYOND)
+            && self.plan.nodes % 2 == 1
             && Feature::ReusedTerms.is_enabled()
             && self.plan.backups.is_none()
             && !self.plan.has_redis();
@@ -244,6 +251,12 @@ impl EpisodeGenerator<'_> {
         self.to_ms += wait_ms;
         if is_beyond && self.rng.chance(LONG_HISTORY) {
             self.to_ms += self.rng.between(800, 1_600);
+            // With other faults the holders seldom commit much, or the others elect no leader without them.
+            self.plan.faults.clear();
+            let ms = self.to_ms - 600;
+            self.burst(Trigger::At { ms }, LOST_OPERATIONS);
+            // A snapshot would replace it before anybody reads it.
+            keep_whole_logs(self.plan);
         }
         let who = self.after_victim(0);
         let file_ms = self
@@ -259,14 +272,39 @@ impl EpisodeGenerator<'_> {
         if !is_beyond {
             self.depose_briefly();
         } else {
-            let back_ms = self.depose(wait_ms);
+            let back_ms = self.depose(wait_ms * 3 / 2);
             self.plan.beyond = true;
             self.plan.safety_ms = self.plan.safety_ms.max(back_ms + wait_ms);
+            self.keep_other_holders_down(back_ms);
+            let election = Trigger::Event {
+                node: None,
+                event: NodeEvent::Leader,
+                nth: 1,
+                from_ms: back_ms,
+            };
+            self.burst(election, LAST_OPERATIONS);
             for ms in [self.from_ms + 1, back_ms - 1] {
                 let who = FaultTarget::All;
                 self.add(ms, ms + 5, FaultKind::Crash { who });
             }
         }
+    }
+
+    /// Crashes the nodes that are neither the victim, nor the holder, nor laggers, until `back_ms`. They have the holder's entries too.
+    fn keep_other_holders_down(&mut self, back_ms: u64) {
+        for place in 2 + (self.plan.nodes - 1) / 2..self.plan.nodes {
+            let who = self.after_victim(place);
+            self.add(self.to_ms - 1, back_ms, FaultKind::Crash { who });
+        }
+    }
+
+    /// Adds clients that run so many operations each.
+    fn burst(&mut self, when: Trigger, operations: u64) {
+        let what = FaultKind::Burst {
+            clients: BURST_CLIENTS,
+            operations,
+        };
+        self.plan.add_fault(when, what, Until::Healed);
     }
 
     /// Adds a wrong value, whose node may lead when a lagger needs a snapshot.
