@@ -85,7 +85,9 @@ impl Tail {
         if at.index == self.last.index + 1 && at.term < self.last.term {
             return Err("an entry of an older term than the one before");
         }
-        while self.spans.back().is_some_and(|span| span.first >= at.index) {
+        // The oldest span may begin with compacted entries.
+        let needed = |span: &Span| span.first.max(self.base.at.index + 1);
+        while self.spans.back().is_some_and(|it| needed(it) >= at.index) {
             self.spans.pop_back();
         }
         if self.spans.back().is_none_or(|span| span.segment != segment) {
@@ -150,6 +152,15 @@ mod tests {
             at: LogPosition { term, index },
             ..Base::default()
         }
+    }
+
+    #[test]
+    fn a_copy_of_all_entries_frees_a_segment_that_also_has_compacted_ones() {
+        let mut tail = Tail::default();
+        (1..=3).for_each(|index| tail.put(at(index), SegmentId(1)).unwrap());
+        tail.compact(base(1, 2)).unwrap();
+        tail.put(at(3), SegmentId(9)).unwrap();
+        assert_eq!(tail.first_segment(), Some(SegmentId(9)));
     }
 
     #[test]
