@@ -175,7 +175,8 @@ impl World {
         let detail = || json!({ "text": format!("{node} is removed") });
         self.note(EventSource::World, "member-removed", &[node.0], detail);
         let lingers = draw(self.plan.seed, LINGERS, node.0).chance(0.5);
-        if !lingers {
+        // Its machine may have returned as another member meanwhile.
+        if !lingers && self.successor(node) == node {
             self.hold_down(node);
         }
         if self.has_etcd_flags() && is_known {
