@@ -197,7 +197,7 @@ impl RepairMarks {
     }
 
     /// Links the state and the log to the evidence, unless that has a state of this shard.
-    async fn keep_evidence(&self, reason: &str) -> DiskResult<()> {
+    pub async fn keep_evidence(&self, reason: &str) -> DiskResult<()> {
         let last = format!("{EVIDENCE}/REASON-{}", self.shard.0);
         if has_mark(&self.disk, &last).await? {
             return Ok(());

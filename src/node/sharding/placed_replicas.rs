@@ -11,8 +11,12 @@ use crate::{
     machine::{PlacedShard, PlacementChange, ShardCommand},
     node::{
         RequestError,
+        data_dir::repair_marks::RepairMarks,
         shard::SYSTEM,
-        sharding::split::{Split, SplitStage},
+        sharding::{
+            data_replicas::failed,
+            split::{Split, SplitStage},
+        },
     },
     types::ShardId,
 };
@@ -65,6 +69,39 @@ impl Sharding {
         let has_files = |shard| self.half_removed.lock().contains(&shard);
         shards.retain(|shard| self.replica(*shard).is_some() || has_files(*shard));
         shards
+    }
+
+    /// Returns the replicas of shards that a split is only about to create.
+    fn premature_shards(&self) -> Vec<ShardId> {
+        let Some(split) = self
+            .last_split()
+            .filter(|it| it.stage == SplitStage::Copying)
+        else {
+            return Vec::new();
+        };
+        let is_new = |shard: &ShardId| split.map.parent(*shard) != *shard;
+        let new = split.map.all().iter().filter(is_new);
+        new.filter(|shard| self.replica(*shard).is_some()).collect()
+    }
+
+    /// Sets those aside as evidence. They stem from a split that the system group has lost, and would pass for this one's. False if
+    /// that has to be tried again.
+    pub(super) async fn remove_premature(&self) -> Result<bool, RequestError> {
+        if self.premature_shards().is_empty() {
+            return Ok(true);
+        }
+        // Usually this node is only applying old entries.
+        let Ok(Ok(())) = timeout(SYSTEM_TIMEOUT, self.system().catch_up()).await else {
+            return Ok(false);
+        };
+        for shard in self.premature_shards() {
+            let reason = format!("{shard}: this replica is from a split that shard 0 has lost");
+            let marks = RepairMarks::new(&self.node.disk, shard);
+            marks.keep_evidence(&reason).await.map_err(failed(shard))?;
+            self.remove_replica(shard).await?;
+        }
+        // The split may have advanced meanwhile.
+        Ok(false)
     }
 
     /// Tells the system group the zone, unless it knows it. False if that has to be tried again.

@@ -117,6 +117,9 @@ impl SplitProgress {
         let Some(split) = sharding.last_split() else {
             return self.abandon(sharding).await.map(|()| true);
         };
+        if !sharding.remove_premature().await? {
+            return Ok(false);
+        }
         let mut by_parent = BTreeMap::<ShardId, Vec<ShardId>>::new();
         for shard in sharding.missing_shards(&split) {
             let parent = split.map.parent(shard);
@@ -368,7 +371,7 @@ impl Sharding {
     }
 
     /// Returns the last split; `None` if there is none, or the first one was cancelled.
-    fn last_split(&self) -> Option<Split> {
+    pub(super) fn last_split(&self) -> Option<Split> {
         let system = &self.system().reader;
         let ordered = system.with_order(|order| match order.next_map() {
             Some(next) => (next.clone(), SplitStage::Copying),
