@@ -1,6 +1,6 @@
 //! ELS, election safety (Raft §5.2, figure 3): at most one leader can be elected in a given term.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use sisyphus::{
     node::Event,
@@ -17,11 +17,24 @@ use super::EventOracle;
 #[derive(Debug, Default)]
 pub struct ElectionSafety {
     leaders: BTreeMap<(ShardId, Term), NodeId>,
+    /// The terms whose leaders have started again in an earlier one.
+    forgotten: BTreeSet<(ShardId, Term)>,
 }
 
 impl EventOracle for ElectionSafety {
     fn event(&mut self, node: NodeId, shard: ShardId, event: &Event<'_>) -> OracleResult {
         let term = match event {
+            Event::Restored { hard_state, .. } => {
+                let later = (shard, hard_state.term + 1)..=(shard, Term::MAX);
+                let own = self.leaders.range(later).filter(|(_, it)| **it == node);
+                self.forgotten.extend(own.map(|(term, _)| *term));
+                return Ok(());
+            }
+            Event::Leader { term } if self.forgotten.contains(&(shard, *term)) => {
+                let what =
+                    format!("{node} leads term {term} of {shard}, whose leader has forgotten it");
+                return Err(Violation::new("ELS", what));
+            }
             Event::Leader { term } => *term,
             Event::Sent { message } => match message.body {
                 Body::Append { .. } | Body::Heartbeat { .. } | Body::TimeoutNow => message.term,
@@ -53,6 +66,14 @@ mod tests {
         assert_eq!(show(&mut els, 2, Event::Leader { term: 2 }), Ok(()));
         let seen = show(&mut els, 2, Event::Leader { term: 1 }).unwrap_err();
         assert_eq!(seen.what, "n1 and n2 both lead term 1 of s0");
+    }
+
+    #[test]
+    fn a_node_may_not_lead_a_forgotten_term_again() {
+        let mut els = ElectionSafety::default();
+        assert_eq!(show(&mut els, 1, Event::Leader { term: 1 }), Ok(()));
+        assert_eq!(show(&mut els, 1, restored(0, 0, &[], (0, 0), 0)), Ok(()));
+        assert!(show(&mut els, 1, Event::Leader { term: 1 }).is_err());
     }
 
     #[test]
