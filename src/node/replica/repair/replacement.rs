@@ -117,7 +117,7 @@ impl StateDamage {
             }
             return;
         };
-        (self.successors).tick(group.raft.leader(), group.limits.election_ticks);
+        (self.successors).tick(group.raft.term(), group.limits.election_ticks);
         if group.is_leader() {
             if !group.raft.is_transferring_leadership() {
                 self.transfer_to_next_voter(group);
@@ -146,7 +146,7 @@ impl StateDamage {
         if (next.is_some() || self.successors.is_empty())
             && let Ok(to) = group.raft.transfer_leadership(next)
         {
-            self.successors.asked(to);
+            self.successors.asked(to, group.raft.term());
         }
     }
 }

@@ -5,7 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::{env::rare, types::NodeId};
+use crate::{
+    env::rare,
+    types::{NodeId, Term},
+};
 
 /// The number of times that the pause doubles.
 const DOUBLINGS_MAX: usize = 6;
@@ -15,8 +18,8 @@ const DOUBLINGS_MAX: usize = 6;
 pub(super) struct Successors {
     /// The last one.
     last: Option<NodeId>,
-    /// True until that one leads.
-    is_awaited: bool,
+    /// The term in which it was asked, until a later one has begun. It may lead that for less than a tick.
+    asked_in: Option<Term>,
     /// Those that have taken over.
     former: BTreeMap<NodeId, FormerSuccessor>,
 }
@@ -43,20 +46,21 @@ impl Successors {
         voters.filter(is_due).min_by_key(|id| (*id <= last, *id))
     }
 
-    /// Records that a transfer to `voter` has begun.
-    pub fn asked(&mut self, voter: NodeId) {
+    /// Records that a transfer to `voter` has begun in this term.
+    pub fn asked(&mut self, voter: NodeId, term: Term) {
         self.last = Some(voter);
-        self.is_awaited = true;
+        self.asked_in = Some(term);
     }
 
-    /// Counts a tick under this leader.
-    pub fn tick(&mut self, leader: Option<NodeId>, election_ticks: u32) {
+    /// Counts a tick in this term.
+    pub fn tick(&mut self, term: Term, election_ticks: u32) {
         for former in self.former.values_mut() {
             former.pause_ticks = former.pause_ticks.saturating_sub(1);
         }
-        if let Some(leader) = leader.filter(|_| self.is_awaited && leader == self.last) {
-            self.is_awaited = false;
-            let former = self.former.entry(leader).or_default();
+        if self.asked_in.take_if(|asked_in| *asked_in < term).is_some()
+            && let Some(successor) = self.last
+        {
+            let former = self.former.entry(successor).or_default();
             let doublings_max = rare::bound("doublings for a successor", DOUBLINGS_MAX, 4);
             former.pause_ticks =
                 election_ticks.saturating_mul(1 << former.turns.min(doublings_max));
@@ -75,14 +79,14 @@ mod tests {
         let next = |successors: &Successors, voters: &[u64]| {
             successors.next(voters.iter().copied().map(NodeId))
         };
-        for pause_ticks in [10, 20, 40] {
-            successors.asked(NodeId(2));
+        for (term, pause_ticks) in [(1, 10), (3, 20), (5, 40)] {
+            successors.asked(NodeId(2), term);
             for _ in 0..pause_ticks {
-                successors.tick(Some(NodeId(2)), 10);
+                successors.tick(term + 2, 10);
                 assert_eq!(next(&successors, &[2]), None);
                 assert_eq!(next(&successors, &[2, 3]), Some(NodeId(3)));
             }
-            successors.tick(Some(NodeId(1)), 10);
+            successors.tick(term + 2, 10);
             assert_eq!(next(&successors, &[2]), Some(NodeId(2)));
         }
     }
