@@ -18,7 +18,7 @@ use crate::{oracle::Violation, trace::EventSource, world::World};
 enum Culprit {
     /// It was removed. It stays down.
     Removal,
-    /// It is a pod whose member was removed, or has lost its volume. It starts again, and joins anew.
+    /// It is a pod whose member was removed, or that has taken its old id on an empty volume. It starts again, and joins anew.
     RemovalOfPod,
     /// Its data was damaged. It is replaced.
     Damage,
@@ -48,7 +48,7 @@ impl World {
                 Some(Culprit::ForeignCall)
             }
             Dismissed | CalledAsAnother if self.is_returning(node) => Some(Culprit::EmptiedDisk),
-            Dismissed if self.is_emptied_pod(node) => Some(Culprit::RemovalOfPod),
+            Dismissed if self.kubernetes.may_bootstrap_again(node) => Some(Culprit::RemovalOfPod),
             _ if !self.is_present(node) => Some(Culprit::Removal),
             Dismissed if is_leaving => Some(Culprit::Removal),
             cause if self.may_be_outvoted(node, cause) => Some(Culprit::FalseState),
@@ -56,10 +56,6 @@ impl World {
         };
         // Data that is missing may be missing everywhere.
         cause.or(self.is_beyond().then_some(Culprit::Damage))
-    }
-
-    fn is_emptied_pod(&self, node: NodeId) -> bool {
-        self.plan.deployment.chart().is_some() && self.with_node(node, |it| it.is_emptied)
     }
 
     /// Returns the fault of the drive of `node` that has struck what an error blames.

@@ -46,6 +46,8 @@ const CONTROL_PLANE: [u8; 4] = [10, 0, 2, 2];
 pub(crate) struct Kubernetes {
     world: WorldLink,
     objects: Mutex<KubernetesObjects>,
+    /// The nodes that have lost their volumes before the bootstrap was recorded.
+    early_losses: Mutex<Vec<NodeId>>,
     tenures: Mutex<MemberTenures>,
     /// The faults whose steps the operator has not completed, by their indices in the plan.
     steps: Mutex<VecDeque<usize>>,
@@ -75,6 +77,7 @@ impl Kubernetes {
         Arc::new(Kubernetes {
             world,
             objects: Mutex::default(),
+            early_losses: Mutex::default(),
             tenures: Mutex::default(),
             steps: Mutex::default(),
         })
@@ -125,6 +128,11 @@ impl Kubernetes {
         let world = self.world.get();
         world.plan.deployment.chart().is_some()
             && world.group(SHARD, |group| group.members.was_removed(node))
+    }
+
+    /// Returns true if `node` has lost its volume so early that it takes its old id again if it reaches nobody.
+    pub(super) fn may_bootstrap_again(&self, node: NodeId) -> bool {
+        self.early_losses.lock().contains(&node)
     }
 
     /// Returns true if a node accepts clients, and follows a leader that it can reach.
@@ -188,6 +196,9 @@ impl Kubernetes {
         tenures.record_serving(&world);
         tenures.lose_volume(ordinal, &roster);
         drop(tenures);
+        if self.recorded_join().is_empty() {
+            self.early_losses.lock().push(node);
+        }
         world.restart_after(node, || world.wipe(node));
         world.weigh_loss(Copies::None);
     }
