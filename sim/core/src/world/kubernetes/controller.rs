@@ -178,7 +178,7 @@ impl SetController<'_> {
             Some(_) if !world.is_running(node) => {
                 objects.pods.remove(&ordinal);
                 if self.values.deletes_volumes && objects.lacks(ordinal) {
-                    world.kubernetes.lose_volume(ordinal);
+                    world.kubernetes.empty_volume(ordinal);
                 }
                 return;
             }

@@ -187,8 +187,16 @@ impl Kubernetes {
         }
     }
 
-    /// Ends the process of a pod, and empties its volume.
+    /// Empties the volume of a pod that is still wanted.
     pub(crate) fn lose_volume(&self, ordinal: usize) {
+        if self.recorded_join().is_empty() {
+            self.early_losses.lock().push(self.pod_node(ordinal));
+        }
+        self.empty_volume(ordinal);
+    }
+
+    /// Ends the process of a pod, and empties its volume. The objects may be locked.
+    fn empty_volume(&self, ordinal: usize) {
         let world = self.world.get();
         let node = self.pod_node(ordinal);
         let roster = world.agreed_roster();
@@ -196,9 +204,6 @@ impl Kubernetes {
         tenures.record_serving(&world);
         tenures.lose_volume(ordinal, &roster);
         drop(tenures);
-        if self.recorded_join().is_empty() {
-            self.early_losses.lock().push(node);
-        }
         world.restart_after(node, || world.wipe(node));
         world.weigh_loss(Copies::None);
     }
