@@ -16,7 +16,7 @@ use crate::{
     machine::{Caller, LeaseChange, Machine},
     node::{replica::resources::NodeResources, shard::SYSTEM, waiter::Waiter},
     rpc::LeaseRequest,
-    types::ShardId,
+    types::{Revision, ShardId},
 };
 
 /// The duties of one replica.
@@ -117,6 +117,18 @@ impl Duties {
     pub fn applied(&mut self, leases: Vec<LeaseChange>, now_us: u64) {
         if let Duties::System(system) = self {
             system.applied(leases, now_us);
+        }
+    }
+
+    /// Proposes to compact the history before `revision`, which only the system group does.
+    pub fn compact_history(
+        &mut self,
+        group: &mut RaftGroup,
+        proposer: &mut Proposer,
+        revision: Revision,
+    ) {
+        if let Duties::System(system) = self {
+            system.upkeep.compact_history(group, proposer, revision);
         }
     }
 

@@ -215,9 +215,7 @@ impl Replica {
                 self.proposer.write_times.record_stored(group);
             }
             StageCompletion::CompactionDue(revision) => {
-                if let Duties::System(duties) = &mut self.duties {
-                    (duties.upkeep).compact_history(group, &mut self.proposer, revision);
-                }
+                (self.duties).compact_history(group, &mut self.proposer, revision);
             }
             StageCompletion::StateDamaged { reason, is_blocked } => {
                 if is_blocked {
