@@ -54,6 +54,7 @@ use crate::{
 pub(super) mod applied_log;
 mod applier;
 mod applier_queue;
+mod backoff;
 mod budget;
 mod commit_notice;
 mod data_shard;

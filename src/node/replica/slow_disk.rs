@@ -13,8 +13,7 @@ use std::collections::BTreeMap;
 
 use crate::{
     config::Limits,
-    env::rare,
-    node::replica::group::RaftGroup,
+    node::replica::{backoff::Backoff, group::RaftGroup},
     raft::{PeerStatus, ReplicaStatus},
     types::NodeId,
 };
@@ -31,9 +30,6 @@ const FASTER: u32 = 3;
 
 /// The pause after the first transfer, in election timeouts.
 const PAUSE_TIMEOUTS: u32 = 20;
-
-/// The longest pause, as a multiple of the first.
-const PAUSE_GROWTH_MAX: u32 = 32;
 
 /// The time between two warnings in microseconds.
 const WARNING_INTERVAL_US: u64 = 60_000_000;
@@ -56,10 +52,8 @@ pub(crate) struct DiskWatch {
     has_tried: bool,
     /// The number of ticks until leadership may be transferred again.
     pause_left: u32,
-    /// The duration of the next pause in ticks.
-    pause: u32,
-    /// The number of ticks since the last pause, for the pause to become shorter.
-    calm_ticks: u32,
+    /// The growth of the next pause.
+    pause: Backoff,
     /// The start of the current write, and the duration of the last one, in microseconds.
     began_us: u64,
     took_us: u64,
@@ -78,8 +72,7 @@ impl DiskWatch {
             others: BTreeMap::new(),
             has_tried: false,
             pause_left: 0,
-            pause: election_ticks.saturating_mul(PAUSE_TIMEOUTS),
-            calm_ticks: 0,
+            pause: Backoff::default(),
             began_us: 0,
             took_us: 0,
             next_warning_us: 0,
@@ -114,18 +107,13 @@ impl DiskWatch {
 
     /// Begins a pause, because leadership is transferred from or to this node.
     pub(crate) fn transferred(&mut self) {
-        let least = self.election_ticks.saturating_mul(PAUSE_TIMEOUTS);
-        self.pause_left = self.pause;
-        let pause_growth_max = rare::bound(
-            "the growth of a slow leader's pause",
-            PAUSE_GROWTH_MAX as usize,
-            4,
-        ) as u32;
-        self.pause = self
-            .pause
-            .saturating_mul(2)
-            .min(least.saturating_mul(pause_growth_max));
-        self.calm_ticks = 0;
+        self.pause_left = self.pause.ticks(self.first_pause());
+        self.pause.grow();
+    }
+
+    /// Returns the length of the first pause in ticks.
+    fn first_pause(&self) -> u32 {
+        self.election_ticks.saturating_mul(PAUSE_TIMEOUTS)
     }
 
     /// Counts a tick.
@@ -134,16 +122,8 @@ impl DiskWatch {
             true => self.writing_ticks.saturating_add(1),
             false => 0,
         };
-        if self.pause_left > 0 {
-            self.pause_left -= 1;
-            return;
-        }
-        self.calm_ticks += 1;
-        if self.calm_ticks >= self.pause {
-            self.calm_ticks = 0;
-            let least = self.election_ticks.saturating_mul(PAUSE_TIMEOUTS);
-            self.pause = (self.pause / 2).max(least);
-        }
+        self.pause.tick(self.pause_left == 0, self.first_pause());
+        self.pause_left = self.pause_left.saturating_sub(1);
     }
 
     /// Returns the voter to which leadership should be transferred, while a write is in progress. `ahead` are the
@@ -256,15 +236,15 @@ mod tests {
         let hang = 6 * HANG_TIMEOUTS;
         assert_eq!(write(&mut disk, hang, Some(1)), Some(12));
         assert_eq!(write(&mut disk, hang, Some(1)), None, "it pauses");
-        assert_eq!(disk.pause, 2 * first);
+        assert_eq!(disk.pause.ticks(first), 2 * first);
         disk.transferred();
         disk.tick();
         for _ in 0..8 {
             assert_eq!(write(&mut disk, u32::MAX, Some(1)), Some(hang), "it hangs");
         }
-        assert_eq!(disk.pause, PAUSE_GROWTH_MAX * first, "bounded");
+        assert_eq!(disk.pause.ticks(first), 32 * first, "bounded");
         (0..200 * first).for_each(|_| disk.tick());
-        assert_eq!(disk.pause, first);
+        assert_eq!(disk.pause.ticks(first), first);
     }
 
     #[test]

@@ -2,18 +2,23 @@
 //! (`members`), reports its progress to the system group, and hands over to the leader that the place names.
 //!
 //! All of this goes through the replica of the system group on the same node, and acts on its applied state. So a leader whose node
-//! is cut off from the system group, or does not apply its entries, hands the shard to another voter.
+//! is cut off from the system group, or does not apply its entries, hands the shard to another voter (`system_watch`).
 
 mod members;
 mod order_check;
 mod sequencer;
+mod system_watch;
 
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use bytes::Bytes;
 
-use self::sequencer::Sequencer;
+use self::{
+    sequencer::Sequencer,
+    system_watch::{SystemSigns, SystemWatch},
+};
 use super::{
+    backoff::Backoff,
     group::RaftGroup,
     handle::{Shard, SystemLink},
     inputs::LocalRequest,
@@ -31,19 +36,11 @@ use crate::{
     types::{NodeId, Term},
 };
 
-/// The number of election timeouts for which a leader waits for the system group.
+/// The number of election timeouts for which a leader waits for the system group at first.
 const SYSTEM_TIMEOUTS: u32 = 4;
 
-/// The number of election timeouts before an attempt to hand a shard to its preferred leader. It doubles with each attempt, up to
-/// so many times, since that one may give it back.
+/// The number of election timeouts before the first attempt to hand a shard to its preferred leader, which may give it back.
 const BALANCE_TIMEOUTS: usize = 40;
-const BALANCE_DOUBLINGS_MAX: u32 = 4;
-
-/// The number of times that a leader without the system group gives its shard up promptly.
-const PROMPT_HANDOVERS: u32 = 2;
-
-/// The number of times that its patience doubles afterwards.
-const DOUBLINGS_MAX: u32 = 5;
 
 /// The state of these duties in one replica.
 pub(super) struct DataDuties {
@@ -57,16 +54,13 @@ pub(super) struct DataDuties {
     roster: watch::Receiver<Roster>,
     /// The result of the report in progress, and the number of ticks that it is still awaited.
     report: Option<(oneshot::Receiver<LeaderResult>, u32)>,
-    /// The number of ticks for which this replica has led without an attempt to hand over.
-    led_ticks: usize,
-    /// The number of ticks for which this node has been unable to apply entries of the system group.
-    stalled_ticks: u64,
-    /// The number of ticks for which it has followed the system group without that.
-    calm_ticks: u32,
-    /// The number of times that it has given the shard up since this node last did so for a while. Slow disks stall again and again.
-    vain_handovers: u32,
-    /// The receiver of its attempts to hand over for balance, and their number.
-    handovers: (NodeId, u32),
+    /// The number of ticks for which this replica has led.
+    led_ticks: u32,
+    /// The number of those since its last attempt to hand over for balance.
+    balance_ticks: u32,
+    system_watch: SystemWatch,
+    /// The receiver of its attempts to hand over for balance, and the growth of the time between them.
+    handovers: (NodeId, Backoff),
     /// The last term in which it has tried to hand over because it is to leave the shard.
     yielded: Term,
 }
@@ -98,10 +92,9 @@ impl DataDuties {
             roster,
             report: None,
             led_ticks: 0,
-            stalled_ticks: 0,
-            calm_ticks: 0,
-            vain_handovers: 0,
-            handovers: (NodeId(0), 0),
+            balance_ticks: 0,
+            system_watch: SystemWatch::default(),
+            handovers: (NodeId(0), Backoff::default()),
             yielded: 0,
         }
     }
@@ -131,7 +124,8 @@ impl DataDuties {
         if group.raft.commit() == 0 {
             self.follow_epoch(group);
         }
-        self.sequencer.advance(group, proposer);
+        let patience_ticks = self.system_watch.patience_ticks(patience_ticks(group));
+        self.sequencer.advance(group, proposer, patience_ticks);
     }
 
     /// Takes this replica into the epoch of its shard, if it is the survivor or has no entries. A former replica stays behind.
@@ -152,31 +146,22 @@ impl DataDuties {
     /// Performs the duties that are due, if this replica leads a part of the keyspace.
     pub fn tick(&mut self, group: &mut RaftGroup) {
         self.follow_epoch(group);
-        let is_stalled = self.system.board.read().is_stalled;
-        self.stalled_ticks = if is_stalled {
-            self.stalled_ticks + 1
-        } else {
-            0
-        };
-        let is_calm = !is_stalled && self.system.board.leaderless_since_us().is_none();
-        self.calm_ticks = if is_calm {
-            self.calm_ticks.saturating_add(1)
-        } else {
-            0
-        };
-        if self.calm_ticks >= SYSTEM_TIMEOUTS * group.limits.election_ticks {
-            self.vain_handovers = 0;
-        }
+        let signs = self.system_signs(group);
+        let gives_up = (self.system_watch).tick(signs, self.led_ticks, patience_ticks(group));
         let Some(proposed) = self.sequencer.proposed() else {
-            (self.report, self.led_ticks) = (None, 0);
+            self.report = None;
+            self.led_ticks = 0;
+            self.balance_ticks = 0;
             return;
         };
-        self.led_ticks += 1;
-        if self.is_cut_off(group) {
+        self.led_ticks = self.led_ticks.saturating_add(1);
+        self.balance_ticks = self.balance_ticks.saturating_add(1);
+        if gives_up {
             rare::probe("a leader gave its shard up, for lack of the system group");
             let is_new = !group.raft.is_transferring_leadership();
-            let has_begun = group.raft.transfer_leadership(None).is_ok() && is_new;
-            self.vain_handovers += u32::from(has_begun);
+            if group.raft.transfer_leadership(None).is_ok() && is_new {
+                self.system_watch.gave_up();
+            }
             return;
         }
         self.report_progress(group);
@@ -220,20 +205,23 @@ impl DataDuties {
         }
     }
 
-    /// Returns true if this node has not reached the system group for a while, although another voter may. A shard that
-    /// keeps coming back is kept ever longer, since the system group then probably has no leader at all.
-    fn is_cut_off(&mut self, group: &RaftGroup) -> bool {
-        let ticks = u64::from(SYSTEM_TIMEOUTS * group.limits.election_ticks);
-        let patience_us = ticks * group.limits.tick_ms * 1_000;
-        let leaderless_since_us = self.system.board.leaderless_since_us();
-        let lacks_leader = leaderless_since_us.is_some_and(|us| us + patience_us < group.now_us());
-        let lacks_leader = lacks_leader || group.findings.is_cut_off.load(Relaxed);
-        let doublings = self.vain_handovers.saturating_sub(PROMPT_HANDOVERS);
-        let doublings_max =
-            rare::bound("doublings of a handover", DOUBLINGS_MAX as usize, 4) as u32;
-        let has_led_long = self.led_ticks as u64 >= ticks << doublings.min(doublings_max);
-        let has_timed_out = self.sequencer.take_timeout() && doublings == 0;
-        has_timed_out || (lacks_leader || self.stalled_ticks >= ticks) && has_led_long
+    /// Returns the state of the system group at this tick.
+    fn system_signs(&mut self, group: &RaftGroup) -> SystemSigns {
+        let ticks_since = |us: u64| {
+            let ticks = group
+                .now_us()
+                .saturating_sub(us)
+                .div_ceil(group.limits.tick_ms * 1_000);
+            u32::try_from(ticks).unwrap_or(u32::MAX)
+        };
+        let board = &self.system.board;
+        SystemSigns {
+            leaderless_ticks: board.leaderless_since_us().map_or(0, ticks_since),
+            is_unheard: group.findings.is_cut_off.load(Relaxed),
+            is_stalled: board.read().is_stalled,
+            waited_ticks: self.sequencer.waits_since_us().map_or(0, ticks_since),
+            has_timed_out: self.sequencer.take_timeout(),
+        }
     }
 
     /// Tells the system group what it needs to know of the applied state.
@@ -258,32 +246,32 @@ impl DataDuties {
             let command = ShardCommand::Report(shard, report);
             let (request, result) = system_request(group, &command);
             if self.system.requests.try_send(request).is_ok() {
-                self.report = Some((result, SYSTEM_TIMEOUTS * group.limits.election_ticks));
+                self.report = Some((result, patience_ticks(group)));
             }
         }
     }
 
-    /// Hands the shard to the leader of its place now and then, if that can lead.
+    /// Hands the shard to the leader of its place now and then, if that can lead and an election is cheap.
     fn balance(&mut self, group: &mut RaftGroup, place: &ShardPlace) {
         if self.handovers.0 != place.leader {
-            self.handovers = (place.leader, 0);
+            self.handovers = (place.leader, Backoff::default());
         }
         let timeouts = rare::bound("the time between moves of a leader", BALANCE_TIMEOUTS, 4);
-        let balance_doublings_max = rare::bound(
-            "doublings of a balancing",
-            BALANCE_DOUBLINGS_MAX as usize,
-            1,
-        ) as u32;
-        let timeouts = timeouts << self.handovers.1.min(balance_doublings_max);
-        if self.led_ticks < timeouts * group.limits.election_ticks as usize {
+        let least_ticks = timeouts as u32 * group.limits.election_ticks;
+        if self.balance_ticks < self.handovers.1.ticks(least_ticks) || self.system_watch.is_slow() {
             return;
         }
-        self.led_ticks = 0;
+        self.balance_ticks = 0;
         if can_lead(group, &group.raft.status(), place.leader) {
-            self.handovers.1 += 1;
+            self.handovers.1.grow();
             let _ = group.raft.transfer_leadership(Some(place.leader));
         }
     }
+}
+
+/// Returns the number of ticks for which a leader waits for the system group at first.
+fn patience_ticks(group: &RaftGroup) -> u32 {
+    SYSTEM_TIMEOUTS * group.limits.election_ticks
 }
 
 /// Returns true unless a shard has been recovered without this replica.

@@ -13,7 +13,7 @@ use std::{collections::VecDeque, future::pending, pin::Pin, sync::Arc, time::Dur
 
 use bytes::Bytes;
 
-use super::{SYSTEM_TIMEOUTS, is_of_epoch, order_check::OrderCheck, system_request};
+use super::{is_of_epoch, order_check::OrderCheck, system_request};
 use crate::{
     env::{
         rare,
@@ -31,9 +31,6 @@ use crate::{
     rpc::LeaderResult,
     types::{Index, Revision, ShardId, Term},
 };
-
-/// The longest wait for an allocation, as a multiple of the usual one.
-const PATIENCE_GROWTH_MAX: usize = 16;
 
 /// The most requests that wait for a revision or for their turn.
 const REQUESTS_MAX: usize = 16_384;
@@ -57,9 +54,6 @@ pub(in crate::replica) struct Sequencer {
     load: (usize, usize),
     /// True if an allocation has got no result in time, until that is taken.
     has_timed_out: bool,
-    /// The time that the last allocation has taken. The next one gets twice as much if the usual patience is less, because
-    /// on slow disks no leader would otherwise get a revision.
-    needed: Duration,
     order_check: OrderCheck,
 }
 
@@ -99,7 +93,6 @@ impl Sequencer {
             allocated: VecDeque::new(),
             load: (0, 0),
             has_timed_out: false,
-            needed: Duration::ZERO,
             order_check: OrderCheck::default(),
         }
     }
@@ -112,6 +105,11 @@ impl Sequencer {
     /// Returns the highest revision in the log; `None` unless this replica leads and knows it.
     pub fn proposed(&self) -> Option<Revision> {
         self.proposed
+    }
+
+    /// Returns the time at which the allocation in progress was requested, in microseconds.
+    pub fn waits_since_us(&self) -> Option<u64> {
+        self.allocation.as_ref().map(|it| it.began_us)
     }
 
     /// Returns true, once, after an allocation has got no result in time.
@@ -153,8 +151,9 @@ impl Sequencer {
         }
     }
 
-    /// Proposes all whose turn has come, and asks for the revisions of the requests that have arrived.
-    pub fn advance(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) {
+    /// Proposes all whose turn has come, and asks for the revisions of the requests that have arrived. Those are
+    /// refused if that takes more than `patience_ticks`.
+    pub fn advance(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, patience_ticks: u32) {
         self.follow_term(group);
         if self.term.is_some() && self.proposed.is_none() && group.has_applied_own_term() {
             self.proposed = self.is_ordered().then(|| self.reader.revision());
@@ -167,7 +166,7 @@ impl Sequencer {
         }
         while self.propose_next(group, proposer).is_some() {}
         if self.proposed.is_some() && self.allocation.is_none() && !self.arrived.is_empty() {
-            self.allocate(group);
+            self.allocate(group, patience_ticks);
         }
     }
 
@@ -197,7 +196,7 @@ impl Sequencer {
         self.order_check = OrderCheck::default();
     }
 
-    fn allocate(&mut self, group: &RaftGroup) {
+    fn allocate(&mut self, group: &RaftGroup, patience_ticks: u32) {
         let sums = self.arrived.iter().scan(0_u16, |sum, write| {
             *sum = sum.checked_add(write.revisions)?;
             Some(*sum)
@@ -220,9 +219,7 @@ impl Sequencer {
             let last = outcome.ok()?.revision;
             (system.reader.reached(last).await).then_some((at.index, last))
         };
-        let usual = group.limits.election_timeout() * SYSTEM_TIMEOUTS;
-        let growth_max = rare::bound("the growth of a shard's patience", PATIENCE_GROWTH_MAX, 8);
-        let patience = (2 * self.needed).clamp(usual, usual * growth_max as u32);
+        let patience = Duration::from_millis(group.limits.tick_ms) * patience_ticks;
         self.allocation = Some(Allocation {
             began_us: group.now_us(),
             writes,
@@ -234,10 +231,6 @@ impl Sequencer {
 
     /// Gives the requests of a complete allocation their revisions.
     fn assign(&mut self, group: &RaftGroup, allocation: Allocation) {
-        // A refusal says nothing about the time of a commit.
-        if !matches!(allocation.result, Some(Ok(None))) {
-            self.needed = Duration::from_micros(group.now_us().saturating_sub(allocation.began_us));
-        }
         let Some(Ok(Some((index, last)))) = allocation.result else {
             rare::probe("a shard got no revisions");
             self.has_timed_out = matches!(allocation.result, Some(Err(Elapsed)));

@@ -6,12 +6,9 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    env::rare,
+    node::replica::backoff::Backoff,
     types::{NodeId, Term},
 };
-
-/// The number of times that the pause doubles.
-const DOUBLINGS_MAX: usize = 6;
 
 /// The voters that were asked.
 #[derive(Debug, Default)]
@@ -27,8 +24,8 @@ pub(super) struct Successors {
 /// A voter that has taken over.
 #[derive(Debug, Default)]
 struct FormerSuccessor {
-    /// The number of times that it did.
-    turns: usize,
+    /// The growth of its pause.
+    backoff: Backoff,
     /// The number of ticks until it may be asked again.
     pause_ticks: u32,
 }
@@ -61,10 +58,8 @@ impl Successors {
             && let Some(successor) = self.last
         {
             let former = self.former.entry(successor).or_default();
-            let doublings_max = rare::bound("doublings for a successor", DOUBLINGS_MAX, 4);
-            former.pause_ticks =
-                election_ticks.saturating_mul(1 << former.turns.min(doublings_max));
-            former.turns += 1;
+            former.pause_ticks = former.backoff.ticks(election_ticks);
+            former.backoff.grow();
         }
     }
 }
