@@ -72,7 +72,6 @@ impl Node {
             store.commit().await?;
             let limits = &node.config.limits;
             let reopener = LogReopener {
-                node: node.config.node,
                 disk: node.disk.clone(),
                 clock: node.clock.clone(),
                 segment_bytes: limits.segment_bytes,

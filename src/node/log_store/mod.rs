@@ -56,7 +56,7 @@ pub(super) mod writer;
 use change::LogRecord;
 pub use error::LogStoreError;
 use replay::Replay;
-use salvage::{Found, begin_anew, find};
+use salvage::{Found, LogLoss, begin_anew, find};
 use tail::Tail;
 
 /// The logs of all shards. There is a single writer. Entries are not kept in memory.
@@ -125,25 +125,40 @@ impl LogStore {
     ) -> impl Future<Output = Result<(LogStore, BTreeMap<ShardId, Restored>), LogStoreError>> + Send
     {
         boxed(async move {
-            loop {
-                match Wal::open(disk.clone(), dir, segment_bytes).await {
-                    Ok((wal, recovered)) => {
-                        let (mut store, logs) = LogStore::replayed(wal, recovered, dir)?;
-                        store.begin().await?;
-                        return Ok((store, logs));
-                    }
-                    Err(damage) if damage.is_shortened() => {
-                        return shortened::open(node, disk, dir, segment_bytes, damage).await;
-                    }
-                    Err(WalError::Corrupt { .. }) => {}
-                    Err(error) => return Err(error.into()),
+            match LogStore::open_intact(&disk, dir, segment_bytes).await? {
+                Ok(opened) => Ok(opened),
+                Err(LogLoss::End(damage)) => {
+                    shortened::open(node, disk, dir, segment_bytes, damage).await
                 }
-                // Terminates, because every iteration removes segments.
-                if let Found::Damage(salvage) = find(disk.as_ref(), dir).await? {
-                    return begin_anew(node, disk, dir, segment_bytes, salvage).await;
+                Err(LogLoss::Records(salvage)) => {
+                    begin_anew(node, disk, dir, segment_bytes, *salvage).await
                 }
             }
         })
+    }
+
+    /// Opens logs that have lost nothing. Otherwise returns the loss, and salvages nothing.
+    async fn open_intact(
+        disk: &Arc<dyn Disk>,
+        dir: &str,
+        segment_bytes: usize,
+    ) -> Result<Result<(LogStore, BTreeMap<ShardId, Restored>), LogLoss>, LogStoreError> {
+        loop {
+            match Wal::open(disk.clone(), dir, segment_bytes).await {
+                Ok((wal, recovered)) => {
+                    let (mut store, logs) = LogStore::replayed(wal, recovered, dir)?;
+                    store.begin().await?;
+                    return Ok(Ok((store, logs)));
+                }
+                Err(damage) if damage.is_shortened() => return Ok(Err(LogLoss::End(damage))),
+                Err(WalError::Corrupt { .. }) => {}
+                Err(error) => return Err(error.into()),
+            }
+            // Terminates, because every iteration removes segments.
+            if let Found::Damage(salvage) = find(disk.as_ref(), dir).await? {
+                return Ok(Err(LogLoss::Records(Box::new(salvage))));
+            }
+        }
     }
 
     fn replayed(

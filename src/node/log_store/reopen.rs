@@ -8,6 +8,8 @@
 //! * The failed batch was not acknowledged. A part of it may be found and kept. Appending the whole batch
 //!   replaces that part, because an entry replaces everything from its index on.
 //! * A truncation that failed is not repeated: the next one includes it.
+//! * A log that turns out to be damaged is not salvaged here, even if it was incomplete before. The running replicas rely on all its
+//!   entries, so the node stops, and its next start salvages the log.
 //!
 //! Opening a log also deletes its unused files, which often makes enough room for the batch.
 
@@ -16,9 +18,9 @@ use std::{sync::Arc, time::Duration};
 use super::{LogStore, LogStoreError, replay::Replay};
 use crate::{
     env::{Clock, Disk, rare, space_of},
-    node::LOG_DIR,
+    node::{LOG_DIR, shard::SYSTEM},
     raft::Restored,
-    types::{NodeId, ShardId},
+    types::ShardId,
     wal::read_records,
 };
 
@@ -30,8 +32,6 @@ const SEGMENT_SHARE: u64 = 8;
 
 /// The means to open the logs again.
 pub(crate) struct LogReopener {
-    /// The owner of the logs.
-    pub(crate) node: NodeId,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) clock: Clock,
     pub(crate) segment_bytes: usize,
@@ -74,16 +74,8 @@ impl LogReopener {
 
     async fn open(&self, store: &mut LogStore) -> Result<(), LogStoreError> {
         store.wal.close().await;
-        let (disk, dir) = (self.disk.clone(), LOG_DIR);
-        let (opened, _) =
-            LogStore::open_for(Some(self.node), disk, dir, self.segment_bytes).await?;
-        for (shard, tail) in &opened.shards {
-            if tail.damaged && !store.is_damaged(*shard) {
-                // The running replica relies on the lost entries. After a restart it does not.
-                return Err(LogStoreError::Damaged { shard: *shard });
-            }
-        }
-        *store = opened;
+        let opened = LogStore::open_intact(&self.disk, LOG_DIR, self.segment_bytes).await?;
+        (*store, _) = opened.map_err(|_| LogStoreError::Damaged { shard: SYSTEM })?;
         rare::probe("the log was opened again after the disk had been full");
         Ok(())
     }

@@ -51,6 +51,14 @@ const ONLY_VOTER_OF_SHARD: &str = "this node is the only voter of the shard, so 
 const DAMAGED_TOO_OFTEN: &str = "three damaged logs are kept already, so the disk is suspect; no file was changed: \
     replace this node, or move the directories `damaged/log-*` out of the data directory";
 
+/// The part of a log that a disk has lost.
+pub(super) enum LogLoss {
+    /// Its end, as the record of the durable end shows.
+    End(WalError),
+    /// Records between others.
+    Records(Box<Salvage>),
+}
+
 /// The way to recover a log.
 pub(super) enum Found {
     /// The corruption was in invalid segments, which have been removed. The log can be opened again.
