@@ -72,13 +72,10 @@ impl Sharding {
     }
 
     /// Returns the replicas of shards that a split is only about to create.
-    fn premature_shards(&self) -> Vec<ShardId> {
-        let Some(split) = self
-            .last_split()
-            .filter(|it| it.stage == SplitStage::Copying)
-        else {
+    fn premature_shards(&self, split: &Split) -> Vec<ShardId> {
+        if split.stage != SplitStage::Copying {
             return Vec::new();
-        };
+        }
         let is_new = |shard: &ShardId| split.map.parent(*shard) != *shard;
         let new = split.map.all().iter().filter(is_new);
         new.filter(|shard| self.replica(*shard).is_some()).collect()
@@ -86,15 +83,14 @@ impl Sharding {
 
     /// Sets those aside as evidence. They stem from a split that the system group has lost, and would pass for this one's. False if
     /// that has to be tried again.
-    pub(super) async fn remove_premature(&self) -> Result<bool, RequestError> {
-        if self.premature_shards().is_empty() {
+    pub(super) async fn remove_premature(&self, split: &Split) -> Result<bool, RequestError> {
+        if self.premature_shards(split).is_empty() {
             return Ok(true);
         }
-        // Usually this node is only applying old entries.
-        let Ok(Ok(())) = timeout(SYSTEM_TIMEOUT, self.system().catch_up()).await else {
+        let Some(split) = self.catch_up().await.then(|| self.last_split()).flatten() else {
             return Ok(false);
         };
-        for shard in self.premature_shards() {
+        for shard in self.premature_shards(&split) {
             let reason = format!("{shard}: this replica is from a split that shard 0 has lost");
             let marks = RepairMarks::new(&self.node.disk, shard);
             marks.keep_evidence(&reason).await.map_err(failed(shard))?;
@@ -102,6 +98,13 @@ impl Sharding {
         }
         // The split may have advanced meanwhile.
         Ok(false)
+    }
+
+    /// Waits for the present state of the system group; false if that takes too long. A removal needs it, because this node may be
+    /// applying old entries, after which the replica has become its own.
+    async fn catch_up(&self) -> bool {
+        let caught_up = timeout(SYSTEM_TIMEOUT, self.system().catch_up()).await;
+        matches!(caught_up, Ok(Ok(())))
     }
 
     /// Tells the system group the zone, unless it knows it. False if that has to be tried again.
@@ -126,10 +129,9 @@ impl Sharding {
         }
         sleep(self.election_timeout() * LINGER_TIMEOUTS).await;
         for shard in surplus {
-            // This node may be applying old entries, after which the shard has returned to it.
-            let Ok(Ok(())) = timeout(SYSTEM_TIMEOUT, self.system().catch_up()).await else {
+            if !self.catch_up().await {
                 return Ok(false);
-            };
+            }
             if self.surplus_shards().contains(&shard) {
                 rare::probe("a node removed a replica that is placed elsewhere");
                 self.remove_replica(shard).await?;

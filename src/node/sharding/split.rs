@@ -117,7 +117,7 @@ impl SplitProgress {
         let Some(split) = sharding.last_split() else {
             return self.abandon(sharding).await.map(|()| true);
         };
-        if !sharding.remove_premature().await? {
+        if !sharding.remove_premature(&split).await? {
             return Ok(false);
         }
         let mut by_parent = BTreeMap::<ShardId, Vec<ShardId>>::new();
