@@ -142,12 +142,13 @@ pub async fn wait_within<T>(
     resource: impl Future<Output = T>,
 ) -> GatewayResult<T> {
     let waited = timeout(patience, resource).await;
-    waited.map_err(|_| match AdmittedRequest::current() {
-        Some(request) if patience >= request.account().admission.0.overload_wait => {
-            request.account().refuse(reason)
+    waited.map_err(|_| {
+        let request = AdmittedRequest::current();
+        let account = request.as_ref().map(|it| it.account());
+        if patience < account.map_or(OVERLOAD_WAIT, |it| it.admission.0.overload_wait) {
+            return GatewayError::Unavailable(reason.into());
         }
-        None if patience >= OVERLOAD_WAIT => overloaded(reason),
-        _ => GatewayError::Unavailable(reason.into()),
+        account.map_or_else(|| overloaded(reason), |it| it.refuse(reason))
     })
 }
 
