@@ -12,7 +12,7 @@ const READ_REQUESTS_MAX: usize = 4096;
 /// The age at which the oldest of so many counts as lost, in microseconds. It doubles with each loss in a row, up to so many times,
 /// since the link may only be slow.
 const READ_PATIENCE_US: u64 = 200_000;
-const READ_DOUBLINGS: u32 = 3;
+const READ_DOUBLINGS_MAX: u32 = 3;
 
 /// A follower of its term's leader, or of none yet.
 #[derive(Debug)]
@@ -133,7 +133,7 @@ impl Follower {
         };
         if self.read_requests.len() >= READ_REQUESTS_MAX.min(shared.reads_max) {
             // A lost read is asked again at once. If it displaced a young request, each would go just before its answer.
-            let patience_us = READ_PATIENCE_US << self.lost_requests.min(READ_DOUBLINGS);
+            let patience_us = READ_PATIENCE_US << self.lost_requests.min(READ_DOUBLINGS_MAX);
             if shared.now_us < self.read_requests[0].sent_us + patience_us {
                 return;
             }

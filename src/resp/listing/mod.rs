@@ -181,7 +181,7 @@ impl Listing<'_> {
                 return Err(ListingStop::LacksTurn);
             }
             self.add_matches(&mut found, page, pattern, false).await?;
-            if found.bytes > REPLY_BYTES_MAX {
+            if found.bytes > rare::bound("the size of a listing", REPLY_BYTES_MAX, 8) {
                 return Err(error("the reply would be too large: use SCAN").into());
             }
         }

@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// The most instructions of a script.
-const INSTRUCTIONS_MAX: u64 = 50_000_000;
+const INSTRUCTIONS_MAX: usize = 50_000_000;
 
 /// The most instructions between two checks, and the most bytes that they may pass over.
 const HOOK_INSTRUCTIONS_MAX: usize = 200;
@@ -36,12 +36,18 @@ pub(super) struct InstructionMeter {
     pub count: Rc<Cell<u64>>,
     /// The meter of the run, which also has the work of commands.
     work: Rc<WorkMeter>,
+    count_max: u64,
 }
 
 /// Returns the memory for the next run of a script that has lacked some. Errors: it has had the most that a unit of `unit_bytes_max`
 /// can give it beside its keys and buffers.
 pub(crate) fn more_script_bytes(bytes: usize, unit_bytes_max: usize) -> GatewayResult<usize> {
-    let most = SCRIPT_BYTES_MAX.min(unit_bytes_max / 3);
+    let most = rare::bound(
+        "the memory of a script",
+        SCRIPT_BYTES_MAX,
+        FIRST_SCRIPT_BYTES,
+    )
+    .min(unit_bytes_max / 3);
     if bytes >= most {
         return Err(GatewayError::Invalid(
             format!("the script needs more than {most} bytes of memory, and had no effect").into(),
@@ -73,16 +79,22 @@ pub(super) fn start_instructions(source: &[u8]) -> u64 {
 impl InstructionMeter {
     pub fn new(work: Rc<WorkMeter>) -> InstructionMeter {
         let count = Rc::default();
-        InstructionMeter { count, work }
+        let count_max = rare::bound("the instructions of a script", INSTRUCTIONS_MAX, 2_500) as u64;
+        InstructionMeter {
+            count,
+            work,
+            count_max,
+        }
     }
 
     /// Counts instructions. Errors: the unit is aborted, and the meter of the run has the reason.
     pub fn charge(&self, instructions: u64) -> mlua::Result<()> {
         self.count
             .set(self.count.get().saturating_add(instructions));
-        if self.count.get() > INSTRUCTIONS_MAX {
+        if self.count.get() > self.count_max {
             self.work.refuse(error(format_args!(
-                "the script exceeds {INSTRUCTIONS_MAX} instructions, and had no effect"
+                "the script exceeds {} instructions, and had no effect",
+                self.count_max
             )));
         }
         let charged = self.work.charge(instructions);

@@ -30,6 +30,9 @@ const CLIENT: Stream = Stream::new("Redis client");
 /// The time after which a client gives up a connection, as a multiple of the time that a command has.
 const PATIENCE: u32 = 4;
 
+/// The pause within a pipeline. Some runs compact their history meanwhile.
+const PAUSE: Duration = Duration::from_millis(700);
+
 /// The keys that clients of etcd's API write too.
 const SHARED_KEYS: [&str; 2] = ["~a", "~b"];
 
@@ -42,17 +45,31 @@ pub(crate) struct StringClient {
     pub(super) rng: Rng,
 }
 
-/// Returns true if a reply says that its command had no effect. Some runs have tiny bounds, which refuse transactions, and
-/// other clients kill scripts.
+/// Returns true if a reply says that its command has exceeded a bound. Some runs draw those small.
+pub(super) fn exceeds_bound(reply: &RedisReply) -> bool {
+    let beginnings = [
+        "ERR more than",
+        "ERR the script exceeds",
+        "ERR the script needs more",
+        "ERR the reply would be too large",
+    ];
+    beginnings.iter().any(|it| reply.is_error(it))
+}
+
+/// Returns true if a reply says that its command had no effect. Other clients kill scripts.
 pub(super) fn is_refusal(reply: &RedisReply) -> bool {
-    ["TRYAGAIN", "OOM", "ERR more than", "ERR Script killed"]
-        .iter()
-        .any(|it| reply.is_error(it))
+    let beginnings = ["TRYAGAIN", "OOM", "ERR Script killed"];
+    beginnings.iter().any(|it| reply.is_error(it)) || exceeds_bound(reply)
+}
+
+/// Returns true if a reply is a refusal, or leaves the effect of its command open.
+pub(super) fn is_unserved(reply: &RedisReply) -> bool {
+    is_refusal(reply) || reply.is_error("UNKNOWN")
 }
 
 /// Checks that a reply is an error which faults may cause.
 pub(super) fn check_unserved(reply: &RedisReply) -> OracleResult {
-    match is_refusal(reply) || reply.is_error("UNKNOWN") {
+    match is_unserved(reply) {
         true => Ok(()),
         false => Err(Violation::new(
             "CMD",
@@ -69,6 +86,15 @@ impl StringClient {
             operation: world.plan.operations_before(),
             world,
             number,
+        }
+    }
+
+    /// Returns the same client with decisions of its own.
+    pub(super) fn sibling(&mut self) -> StringClient {
+        StringClient {
+            world: self.world.clone(),
+            rng: Rng::new(self.rng.next_u64()),
+            ..*self
         }
     }
 
@@ -166,7 +192,7 @@ impl StringClient {
         }
     }
 
-    /// Sends a pipeline.
+    /// Sends a pipeline, with a pause in place of each empty command.
     pub(super) async fn send(&mut self, commands: Vec<String>) -> Vec<RedisReply> {
         let world = self.world.clone();
         let source = EventSource::Client(self.number);
@@ -175,7 +201,16 @@ impl StringClient {
             let text = commands.join("; ").replace('|', " ");
             json!({ "op": null, "operation": self.operation, "writes": false, "may_be_old": false, "text": text })
         });
-        let replies = self.connect(|mut session, _| async move { session.send(&commands).await });
+        let replies = self.connect(|mut session, _| async move {
+            let mut replies = Vec::new();
+            for part in commands.split(String::is_empty) {
+                if !replies.is_empty() {
+                    sleep(PAUSE).await;
+                }
+                replies.extend(session.send(part).await);
+            }
+            replies
+        });
         let replies = replies.await.unwrap_or_else(|reply| vec![reply; count]);
         let (kind, end) = match replies.last() {
             Some(last) if is_refusal(last) => ("not-done", Certainty::NotDone),

@@ -8,7 +8,7 @@ use sisyphus::{
 };
 
 use super::{
-    client::{StringClient, is_refusal},
+    client::{StringClient, is_refusal, is_unserved},
     session::RedisReply,
 };
 use crate::{
@@ -22,9 +22,16 @@ const ATTEMPTS_MAX: usize = 3;
 /// The most pages of a scan, which finds a few keys.
 const PAGES_MAX: usize = 20;
 
-/// Steps: the commands of one connection, separated by `;`, and the last reply. `@` stands for the prefix of the keys. `SCAN`
-/// stands for all its pages, `SLOWSCAN` for the same with a compaction after the first one, and the reply `?` for any text.
+/// Steps: the commands of one connection, separated by `;`, and the last reply. `@` stands for the prefix of the keys, `;;` for a
+/// pause, `SCAN` for all its pages, `SLOWSCAN` for the same with a compaction after the first one, and the reply `?` for any text.
 pub(super) type RedisErrand = &'static [(&'static str, &'static str)];
+
+/// A step that was refused, or whose effect is unknown.
+pub(super) struct UnservedStep {
+    pub step: String,
+    /// The reply that says so.
+    pub reply: RedisReply,
+}
 
 const ERRANDS: &[RedisErrand] = &[
     &[("INCRBYFLOAT|@a|1.5", "1.5"), ("GETEX|@a|EX|9000", "1.5")],
@@ -52,6 +59,7 @@ const ERRANDS: &[RedisErrand] = &[
         ("MGET|@a|@b", "[0 nil]"),
         ("WATCH|@c;SET|@c|1;DEL|@c;MULTI;SET|@b|1;EXEC", "nil"),
     ],
+    &[("WATCH|@a;SET|@a|1;DEL|@a;;MULTI;SET|@b|1;EXEC", "nil")],
     &[(
         "SCRIPT|LOAD|return 1;EVALSHA|e0e1f9fabfc9d4800c877a703b823ac0578ff8db|0",
         "1",
@@ -82,20 +90,6 @@ const ERRANDS: &[RedisErrand] = &[
     ],
 ];
 
-/// Steps on whole databases, for a client that is alone.
-const DATABASES: RedisErrand = &[
-    ("SET|@a|0", "OK"),
-    ("SELECT|9;MSET|@a|1|@b|2", "OK"),
-    ("COPY|@a|@a|DB|10", "1"),
-    ("SELECT|9;EXPIRE|@a|9000;DBSIZE", "2"),
-    ("SELECT|9;FLUSHDB", "OK"),
-    ("SELECT|9;DBSIZE", "0"),
-    ("SELECT|10;GET|@a", "0"),
-    ("GET|@a", "0"),
-    ("MSET|@b|2|@c|3", "OK"),
-    ("SLOWSCAN|@*", "[@a @b @c]"),
-];
-
 /// Changes of the deadline of a value that is large enough to be stored only once, between changes of its last byte.
 const RENEWALS: RedisErrand = &[
     ("SETRANGE|@a|599|x", "600"),
@@ -119,35 +113,33 @@ impl StringClient {
         self.run_steps(errand, &prefix).await.map(drop)
     }
 
-    /// Checks that a database is counted and flushed apart from the others, and that a scan outlasts a compaction.
-    pub(super) async fn check_databases(&mut self) -> OracleResult {
-        self.run_steps(DATABASES, "%apart-").await.map(drop)
-    }
-
-    /// Runs an errand, until a step has no certain result. Returns true if all had one.
+    /// Runs an errand, until a step has no certain result. Returns that step.
     pub(super) async fn run_steps(
         &mut self,
         errand: RedisErrand,
         prefix: &str,
-    ) -> Result<bool, Violation> {
+    ) -> Result<Option<UnservedStep>, Violation> {
         for (step, expected) in errand {
             let [step, expected] = [step, expected].map(|it| it.replace('@', prefix));
-            let Some(reply) = self.run_step(&step).await else {
-                return Ok(false);
+            let result = self.run_step(&step).await;
+            let step = step.replace('|', " ");
+            let reply = match result {
+                Ok(reply) => reply,
+                Err(reply) => return Ok(Some(UnservedStep { step, reply })),
             };
             let is_any = expected == "?" && matches!(reply, RedisReply::Text(_));
             if !is_any && shown(&reply) != expected {
-                let step = step.replace('|', " ");
                 let what = format!("`{step}` is answered with {reply}, and not {expected}");
                 return Err(Violation::new("CMD", what));
             }
         }
-        Ok(true)
+        Ok(None)
     }
 
-    /// Returns the last reply of a step; `None` if it is unknown, or each attempt was refused.
-    async fn run_step(&mut self, step: &str) -> Option<RedisReply> {
-        for _ in 0..ATTEMPTS_MAX {
+    /// Returns the last reply of a step. Errors: the reply that leaves it unknown or half done, or that refuses its last attempt.
+    async fn run_step(&mut self, step: &str) -> Result<RedisReply, RedisReply> {
+        let mut attempts = 1..ATTEMPTS_MAX;
+        loop {
             let mut replies = match step.split_once('|') {
                 Some((name @ ("SCAN" | "SLOWSCAN"), pattern)) => {
                     vec![self.scan(pattern, name == "SLOWSCAN").await]
@@ -155,18 +147,13 @@ impl StringClient {
                 _ => (self.send(step.split(';').map(str::to_owned).collect())).await,
             };
             let last = replies.pop().expect("a reply");
-            let is_unknown = replies
-                .iter()
-                .chain([&last])
-                .any(|it| it.is_error("UNKNOWN"));
-            if is_unknown || replies.iter().any(is_refusal) {
-                break;
-            }
-            if !is_refusal(&last) {
-                return Some(last);
+            match replies.into_iter().find(is_unserved) {
+                Some(earlier) => return Err(earlier),
+                None if !is_unserved(&last) => return Ok(last),
+                None if is_refusal(&last) && attempts.next().is_some() => {}
+                None => return Err(last),
             }
         }
-        None
     }
 
     /// Returns the keys of all pages, each of which any node reads, or the first reply that is no page. A key that comes again after a

@@ -10,8 +10,15 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
-use super::{client::StringClient, errands::RedisErrand};
-use crate::{oracle::OracleResult, world::NO_FAULT};
+use super::{
+    client::{StringClient, is_unserved},
+    errands::{RedisErrand, shown},
+    session::{RedisReply, RedisSession},
+};
+use crate::{
+    oracle::{OracleResult, Violation},
+    world::NO_FAULT,
+};
 
 /// The user, and its role.
 const GUEST: &str = "guest";
@@ -39,6 +46,16 @@ const LOGINS: RedisErrand = &[
     ("AUTH|@|sesame;SCRIPT|FLUSH", "NOPERM"),
     ("AUTH|@|sesame;GET|%hits", "NOPERM"),
     ("AUTH|@|sesame;AUTH|@|barley;GET|%a", "1"),
+];
+
+/// The users who write at the same time, each a key that it may use.
+const NEIGHBOURS: [(&str, &str); 6] = [
+    (ROOT, "%r"),
+    (GUEST, "%a"),
+    (ROOT, "%s"),
+    (GUEST, "%b"),
+    (ROOT, "%t"),
+    (GUEST, "%aa"),
 ];
 
 /// Returns the changes after which the user may use its keys, and clients must log in.
@@ -82,7 +99,32 @@ impl StringClient {
                 return Ok(());
             }
         }
-        self.run_steps(LOGINS, GUEST).await.map(drop)
+        self.run_steps(LOGINS, GUEST).await?;
+        self.check_neighbours().await
+    }
+
+    /// Checks that users who write at one node at the same time keep their own permissions.
+    async fn check_neighbours(&mut self) -> OracleResult {
+        let write = |mut session: RedisSession, user: &str, key: &str| {
+            let commands = [format!("AUTH|{user}|sesame"), format!("SET|{key}|1")];
+            tokio::spawn(async move { session.send(&commands).await })
+        };
+        let written = self.connect(move |mut session, _| async move {
+            let mut replies = Vec::new();
+            for write in NEIGHBOURS.map(|(user, key)| write(session.beside(), user, key)) {
+                replies.push(write.await.unwrap_or_default());
+            }
+            replies
+        });
+        for ((user, key), replies) in NEIGHBOURS.iter().zip(written.await.unwrap_or_default()) {
+            if !replies.iter().any(is_unserved) && replies.iter().any(|it| shown(it) != "OK") {
+                let replies = RedisReply::Array(replies);
+                let what =
+                    format!("beside other users, {user} logs in and sets {key} with {replies}");
+                return Err(Violation::new("PERM", what));
+            }
+        }
+        Ok(())
     }
 
     /// Cuts any node off from the system group for a moment.

@@ -67,8 +67,7 @@ impl RedisClients {
         let mut client = StringClient::new(world.clone(), LAST_CLIENT);
         client.await_expiries().await?;
         client.check_counters().await?;
-        client.check_service().await?;
-        client.check_databases().await?;
+        Box::pin(client.check_service()).await?;
         Box::pin(client.check_deadlines()).await?;
         let is_unused = |node: &_| {
             let services = world.with_node(*node, |state| state.service.clone());

@@ -23,6 +23,7 @@ pub(super) enum RedisReply {
 
 /// An open connection.
 pub(super) struct RedisSession {
+    server: Arc<RespServer>,
     connection: RespConnection,
     rng: Rng,
     /// True once the server has ended it, for lack of memory.
@@ -75,12 +76,19 @@ impl fmt::Display for RedisReply {
 
 impl RedisSession {
     pub fn new(server: Arc<RespServer>, caller: Caller, rng: Rng) -> RedisSession {
-        let connection = RespConnection::new(server, caller);
+        let connection = RespConnection::new(server.clone(), caller);
         RedisSession {
+            server,
             connection,
             rng,
             is_closed: false,
         }
+    }
+
+    /// Opens another connection to the same node, without a login.
+    pub fn beside(&mut self) -> RedisSession {
+        let rng = Rng::new(self.rng.next_u64());
+        RedisSession::new(self.server.clone(), Caller::Anonymous, rng)
     }
 
     /// Sends commands as a pipeline, and returns their replies. Bars separate their words.
