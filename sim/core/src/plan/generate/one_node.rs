@@ -2,6 +2,8 @@
 //!
 //! Each is an *episode*: the *lagger* is away while the *victim* and the *holder* commit, and the fault strikes when it returns.
 
+use std::{iter::once, ops::Range};
+
 use sisyphus::node::ROLL_CALL_MS;
 use sisyphus::{config::Limits, rng::Rng, types::NodeId};
 
@@ -20,8 +22,8 @@ const GROWN: f64 = 0.3;
 /// The share of those that are cut off when they return to an earlier copy.
 const APART: f64 = 0.5;
 
-/// The share of rollbacks that exceed the fault budget.
-const BEYOND: f64 = 0.6;
+/// The share of rollbacks after which all nodes with the lost entries are down.
+const WITHOUT_HOLDERS: f64 = 0.6;
 
 /// The share of those whose lost history is so long that it has more entries than the other one when they meet.
 const LONG_HISTORY: f64 = 0.7;
@@ -188,17 +190,23 @@ impl EpisodeGenerator<'_> {
 
     /// Returns the node that follows the victim by so many places.
     fn after_victim(&self, places: u64) -> FaultTarget {
-        FaultTarget::Nodes(vec![self.node_after_victim(places)])
+        self.places(once(places))
     }
 
-    fn node_after_victim(&self, places: u64) -> NodeId {
-        NodeId((self.victim.0 - 1 + places) % self.plan.nodes + 1)
+    /// Returns the nodes that follow the victim by these numbers of places.
+    fn places(&self, places: impl Iterator<Item = u64>) -> FaultTarget {
+        let node = |place| NodeId((self.victim.0 - 1 + place) % self.plan.nodes + 1);
+        FaultTarget::Nodes(places.map(node).collect())
     }
 
-    /// Keeps the largest minority away during the episode: the nodes that follow the holder.
+    /// Returns the places of the largest minority: the nodes that follow the holder.
+    fn laggers(&self) -> Range<u64> {
+        2..2 + (self.plan.nodes - 1) / 2
+    }
+
+    /// Keeps those away during the episode.
     fn lag(&mut self) {
-        let places = 2..2 + (self.plan.nodes - 1) / 2;
-        let who = FaultTarget::Nodes(places.map(|it| self.node_after_victim(it)).collect());
+        let who = self.places(self.laggers());
         let what = match self.rng.chance(0.7) {
             true => FaultKind::Crash { who },
             false => FaultKind::Partition {
@@ -208,21 +216,20 @@ impl EpisodeGenerator<'_> {
         self.add(self.from_ms, self.to_ms + 1, what);
     }
 
-    /// Crashes the holder just before the end of the episode, so that an election follows. It stays down for more than
-    /// `down_ms`. Returns the time of its return.
-    fn depose(&mut self, down_ms: u64) -> u64 {
+    /// Crashes holders just before the end of the episode, so that an election follows. They stay down for more than
+    /// `down_ms`. Returns the time of their return.
+    fn depose(&mut self, who: FaultTarget, down_ms: u64) -> u64 {
         let back_ms = self.to_ms + down_ms + log_uniform(&mut self.rng, 200, 1_200);
-        let who = self.after_victim(1);
         self.add(self.to_ms - 1, back_ms, FaultKind::Crash { who });
         back_ms
     }
 
-    /// Does the same, mostly for so short a time that its copy is there when the victim needs it.
+    /// Crashes the holder, mostly for so short a time that its copy is there when the victim needs it.
     fn depose_briefly(&mut self) {
+        let who = self.after_victim(1);
         if self.rng.chance(LATE_HOLDER) {
-            self.depose(0);
+            self.depose(who, 0);
         } else {
-            let who = self.after_victim(1);
             self.add(self.to_ms - 1, self.to_ms + 1, FaultKind::Crash { who });
         }
     }
@@ -238,21 +245,18 @@ impl EpisodeGenerator<'_> {
         self.depose_briefly();
     }
 
-    /// Adds a rollback. Beyond the budget the victim and the laggers go on without the holders, perhaps in their term. That takes an odd
-    /// number of nodes.
+    /// Adds a rollback. Sometimes the victim and the laggers then go on without the holders, perhaps in their term. With an odd number
+    /// of nodes they are a majority, which exceeds the budget.
     fn rollback(&mut self) {
-        let is_beyond = self.rng.chance(BEYOND)
-            && self.plan.nodes % 2 == 1
+        let lacks_holders = self.rng.chance(WITHOUT_HOLDERS)
             && Feature::ReusedTerms.is_enabled()
             && self.plan.backups.is_none()
             && !self.plan.has_redis();
         // Each crash of all nodes is followed by an election without some of them.
-        let wait_ms = if is_beyond { ROLL_CALL_MS } else { 0 };
+        let wait_ms = if lacks_holders { ROLL_CALL_MS } else { 0 };
         self.to_ms += wait_ms;
-        if is_beyond && self.rng.chance(LONG_HISTORY) {
+        if lacks_holders && self.rng.chance(LONG_HISTORY) {
             self.to_ms += self.rng.between(800, 1_600);
-            // With other faults the holders seldom commit much, or the others elect no leader without them.
-            self.plan.faults.clear();
             let ms = self.to_ms - 600;
             self.burst(Trigger::At { ms }, LOST_OPERATIONS);
             // A snapshot would replace it before anybody reads it.
@@ -269,13 +273,13 @@ impl EpisodeGenerator<'_> {
         };
         self.add(copied_ms, self.to_ms, FaultKind::Rollback { who, file_ms });
         self.lag();
-        if !is_beyond {
+        if !lacks_holders {
             self.depose_briefly();
         } else {
-            let back_ms = self.depose(wait_ms * 3 / 2);
-            self.plan.beyond = true;
+            let holders = once(1).chain(self.laggers().end..self.plan.nodes);
+            let back_ms = self.depose(self.places(holders), wait_ms * 3 / 2);
+            self.plan.beyond |= self.plan.nodes % 2 == 1;
             self.plan.safety_ms = self.plan.safety_ms.max(back_ms + wait_ms);
-            self.keep_other_holders_down(back_ms);
             let election = Trigger::Event {
                 node: None,
                 event: NodeEvent::Leader,
@@ -287,14 +291,6 @@ impl EpisodeGenerator<'_> {
                 let who = FaultTarget::All;
                 self.add(ms, ms + 5, FaultKind::Crash { who });
             }
-        }
-    }
-
-    /// Crashes the nodes that are neither the victim, nor the holder, nor laggers, until `back_ms`. They have the holder's entries too.
-    fn keep_other_holders_down(&mut self, back_ms: u64) {
-        for place in 2 + (self.plan.nodes - 1) / 2..self.plan.nodes {
-            let who = self.after_victim(place);
-            self.add(self.to_ms - 1, back_ms, FaultKind::Crash { who });
         }
     }
 
@@ -320,7 +316,7 @@ impl EpisodeGenerator<'_> {
             let small = Limits::test_min();
             self.plan.limits.log_entries_kept = small.log_entries_kept;
             self.plan.limits.log_bytes_kept = small.log_bytes_kept;
-            let back_ms = self.depose(ROLL_CALL_MS);
+            let back_ms = self.depose(self.after_victim(1), ROLL_CALL_MS);
             self.plan.safety_ms = self.plan.safety_ms.max(back_ms);
         }
     }
