@@ -170,6 +170,7 @@ impl Oracles for OracleSet {
             return self.check_raft(node, shard, event).map_err(named);
         }
         self.disaster_event(now_us, node, shard, event)?;
+        let applied = self.progress.of(node).applied;
         self.progress.event(node, event);
         self.check_raft(node, shard, event)?;
         counted(self.log_time.event(node, shard, event))?;
@@ -179,7 +180,7 @@ impl Oracles for OracleSet {
                 Ok(())
             }),
             Event::Installed { .. } => self.timeline.in_turn(move |_, api| {
-                api.installed(node);
+                api.installed(node, applied);
                 Ok(())
             }),
             _ => Ok(()),

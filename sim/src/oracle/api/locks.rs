@@ -20,8 +20,9 @@ use sisyphus_sim_core::{
 use tonic::Code;
 
 use super::{
-    CallRecord, CausedEntry,
+    CallRecord,
     encoding::{ExpectedError, RightAnswer, key_value},
+    entries::CausedEntry,
     reads::ReadCheck,
 };
 use crate::oracle::reference::ReferenceStore;

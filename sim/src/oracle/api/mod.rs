@@ -17,6 +17,7 @@
 //! [`reads`] and [`maintenance`] have the responses of requests that write nothing. [`requests`] and [`encoding`] translate
 //! between etcd's messages and the reference store. They share no code with the server.
 
+mod call_record;
 mod derived;
 mod encoding;
 mod entries;
@@ -28,6 +29,7 @@ mod requests;
 mod responses;
 mod retention;
 mod watch_faults;
+mod watch_state;
 mod watches;
 mod window;
 
@@ -40,24 +42,24 @@ use sisyphus::{
     types::{Index, LogPosition, NodeId, Revision},
 };
 use sisyphus_sim_core::{
-    api::{ApiRequest, ApiResponse, SHORT_LEASE_S},
+    api::{ApiResponse, SHORT_LEASE_S},
     oracle::{
         OracleResult, Violation,
-        calls::{CallEvent, CallFacts, CallId, LiveLease},
+        calls::{CallEvent, CallId, LiveLease},
     },
     plan::{Deployment, FaultKind, Plan},
 };
 use tonic::Status;
 
-pub(super) use self::{derived::check_settings, leases::drift_ppm_max};
 use self::{
-    entries::{CausedEntry, caused_entry, may_be_upkeep},
+    call_record::{CallProgress, CallRecord},
+    entries::{caused_entry, may_be_upkeep},
     leases::LeaseExpiry,
-    locks::{Locks, ObserverState},
+    locks::Locks,
     retention::RetainedHistory,
-    watches::WatchStream,
     window::{CallWindow, Logins, WindowStart},
 };
+pub(super) use self::{derived::check_settings, leases::drift_ppm_max};
 use super::reference::ReferenceStore;
 
 /// The beginning of the last line of a violation that concerns a call.
@@ -82,38 +84,6 @@ pub(super) struct ApiOracles {
     has_etcd_settings: bool,
 }
 
-/// A call.
-struct CallRecord {
-    facts: CallFacts,
-    start: WindowStart,
-    /// The entries that it has caused.
-    entries: Vec<CausedEntry>,
-    /// True if its commands cannot be told from those of another call, or of the leader itself.
-    is_ambiguous: bool,
-    /// True if an entry of it was answered from its session, perhaps with the reply to another call.
-    is_repeated: bool,
-    /// The error, if it has told the client that the call has no effect.
-    refusal: Option<String>,
-    progress: CallProgress,
-    /// The keep-alives that wait for their responses.
-    renewals: Vec<(i64, WindowStart)>,
-    /// The revision of its node when the client began to wait for a response; `None` if it has sent a message since.
-    awaited: Option<Revision>,
-    watches: WatchStream,
-    observer: ObserverState,
-}
-
-/// The stage of a call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum CallProgress {
-    Running,
-    Succeeded,
-    /// It has failed or was cancelled, and its process has noticed that.
-    Failed,
-    /// Its process has ended.
-    Broken,
-}
-
 impl ApiOracles {
     /// The oracles of a run of `plan`.
     pub fn new(plan: &Plan) -> Self {
@@ -127,7 +97,7 @@ impl ApiOracles {
             retention: RetainedHistory::new(plan),
             is_calm: plan.is_calm() && !plan.small_bounds,
             has_etcd_settings: plan.deployment == Deployment::EtcdFlags,
-            has_alarm_fault: plan.faults.iter().any(|it| it.what == FaultKind::Alarm),
+            has_alarm_fault: plan.has_fault(|what| *what == FaultKind::Alarm),
         }
     }
 
@@ -144,10 +114,12 @@ impl ApiOracles {
         }
     }
 
-    /// Records that a node has installed a snapshot, which does not tell whose call has created a key in a queue.
-    pub fn installed(&mut self, node: NodeId) {
-        for call in self.calls.values_mut() {
-            call.is_ambiguous |= call.facts.node == node && call.facts.request.is_blocking();
+    /// Records that a node has received the entries after `applied` in a snapshot, which does not tell whose call has created a
+    /// key in a queue.
+    pub fn installed(&mut self, node: NodeId, applied: Index) {
+        let own = self.calls.values_mut().filter(|it| it.facts.node == node);
+        for call in own.filter(|call| call.facts.request.is_blocking()) {
+            call.is_ambiguous |= call.entries.iter().any(|it| it.at.index > applied);
         }
     }
 
@@ -180,8 +152,11 @@ impl ApiOracles {
         };
         match event {
             CallEvent::Received(message) => call.received(&message, start(call.facts.node)),
-            CallEvent::Waits => call.awaited = reference.revision_after(applied),
-            CallEvent::Silent => return call.check_silence(reference),
+            CallEvent::Waits => {
+                call.awaited = reference.revision_after(applied);
+                call.waits_since_us = now_us;
+            }
+            CallEvent::Silent => return call.check_silence(reference, now_us),
             CallEvent::Submitted(command) => self.submitted(id, &command),
             CallEvent::Answered { result, roster } => {
                 let mut call = self.calls.remove(&id).expect("it was just found");
@@ -349,94 +324,5 @@ impl ApiOracles {
                 must_expire: lease.ttl_s <= SHORT_LEASE_S && !self.locks.has_granted(*id),
             });
         leases.collect()
-    }
-}
-
-impl CallRecord {
-    fn new(facts: CallFacts, start: WindowStart) -> Self {
-        CallRecord {
-            facts,
-            start,
-            entries: Vec::new(),
-            is_ambiguous: false,
-            is_repeated: false,
-            refusal: None,
-            progress: CallProgress::Running,
-            renewals: Vec::new(),
-            awaited: None,
-            watches: WatchStream::default(),
-            observer: ObserverState::default(),
-        }
-    }
-
-    /// Records a message on its stream.
-    fn received(&mut self, message: &ApiRequest, start: WindowStart) {
-        match message {
-            ApiRequest::Watch(message) => {
-                self.awaited = None;
-                self.watches.received(message, start);
-            }
-            ApiRequest::LeaseKeepAlive(message) => self.renewals.push((message.id, start)),
-            _ => {}
-        }
-    }
-
-    /// Describes a response that a stream is owed up to a revision.
-    fn owed(&self, reference: &ReferenceStore, revision: Revision) -> Option<String> {
-        match &self.facts.request {
-            ApiRequest::Watch(_) => self.watches.owed(reference, revision),
-            ApiRequest::Observe(request) => self.observer.owed(reference, &request.name, revision),
-            _ => (self.renewals.first()).map(|(id, _)| format!("the renewal of lease {id}")),
-        }
-    }
-
-    /// Checks that a silent stream is owed nothing that its node had when the silence began.
-    fn check_silence(&self, reference: &ReferenceStore) -> OracleResult {
-        let awaited = self.awaited.filter(|_| !self.watches.has_pending_request());
-        let Some(owed) = awaited.and_then(|revision| self.owed(reference, revision)) else {
-            return Ok(());
-        };
-        let what = format!("no fault explains its silence, and it lacks {owed}");
-        Err(self.explain(Violation::new("LIVE", what)))
-    }
-
-    /// Checks that a request of one step has one effect at most, and none if it was refused.
-    fn check_effects(&self) -> OracleResult {
-        let request = &self.facts.request;
-        if self.is_ambiguous
-            || request.is_blocking()
-            || matches!(request, ApiRequest::Authenticate(_))
-        {
-            return Ok(());
-        }
-        let mut effects = self
-            .entries
-            .iter()
-            .filter(|entry| entry.has_effect)
-            .map(|entry| entry.at);
-        let what = match (effects.next(), effects.next(), &self.refusal) {
-            (Some(at), _, Some(refusal)) => {
-                format!("it was refused ({refusal}), but entry {at} executes it")
-            }
-            (Some(first), Some(second), _) => {
-                format!("entries {first} and {second} both execute it")
-            }
-            _ => return Ok(()),
-        };
-        Err(Violation::new("XO", what))
-    }
-
-    /// Names the call in a violation.
-    fn explain(&self, violation: Violation) -> Violation {
-        let CallFacts {
-            node,
-            request,
-            credential,
-            ..
-        } = &self.facts;
-        let (method, what) = (request.method(), violation.what);
-        // A request may fill a screen, so the first line has only its method.
-        let what = format!("`{method}` on {node}: {what}\n{REQUEST_LINE}{request}{credential}");
-        Violation::new(violation.oracle, what)
     }
 }

@@ -3,17 +3,18 @@
 //! A server handles the messages of a stream in their order, and its responses keep theirs. So the model of a stream has,
 //! at each response, the watches that the server had when it sent it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use sisyphus::{
+    env::rare,
     machine::{Access, AuthError, KeyRange, RangeEnd},
     rpc::{
         etcd::TOO_MANY_REQUESTS,
-        proto::{
-            etcdserverpb::{self as pb, watch_request::RequestUnion},
-            mvccpb,
-        },
+        proto::etcdserverpb::{self as pb, watch_request::RequestUnion},
     },
     types::{Index, Revision},
 };
@@ -24,9 +25,10 @@ use sisyphus_sim_core::{
 };
 
 use super::{
-    encoding::{HeaderBase, key_value},
+    encoding::HeaderBase,
     requests::{key_range, natural},
     watch_faults::{describe_event, describe_fault},
+    watch_state::WatchState,
     window::{CallWindow, Logins, WindowStart},
 };
 use crate::oracle::reference::ReferenceStore;
@@ -46,17 +48,13 @@ pub(super) struct WatchStream {
     was_ahead: bool,
 }
 
-/// The model of a watch.
-#[derive(Debug)]
-struct WatchState {
-    request: pb::WatchCreateRequest,
-    keys: KeyRange,
-    /// The state of the node when the request arrived.
-    created: Index,
-    /// The revision of the next event.
-    next: Revision,
-    /// The number of events in the fragments so far.
-    fragments: usize,
+/// Returns the interval of periodic notifications in this run.
+fn progress_interval() -> Duration {
+    rare::interval(
+        "progress",
+        Duration::from_secs(10),
+        Duration::from_millis(20),
+    )
 }
 
 fn ensure(holds: bool, what: impl FnOnce() -> String) -> Result<(), String> {
@@ -104,6 +102,9 @@ impl WatchStream {
         found: &pb::WatchResponse,
     ) -> OracleResult {
         self.was_ahead |= self.may_go_ahead(opened.reference);
+        if let Some(watch) = self.watches.get_mut(&found.watch_id) {
+            watch.silence = Duration::ZERO;
+        }
         let plain = pb::WatchResponse {
             header: header.local(),
             watch_id: found.watch_id,
@@ -238,6 +239,7 @@ impl WatchStream {
             created: start.caught_up,
             next,
             fragments: 0,
+            silence: Duration::ZERO,
         };
         self.watches.insert(watch_id, watch);
         Ok(pb::WatchResponse {
@@ -378,6 +380,19 @@ impl WatchStream {
         !self.pending.is_empty()
     }
 
+    /// Counts a silence that began at a revision, and describes a periodic notification that is overdue. An event cancels the one at the
+    /// end of its interval, so two intervals may pass.
+    pub fn count_silence(&mut self, revision: Revision, silence: Duration) -> Option<String> {
+        let mut watches = self.watches.iter_mut();
+        watches.find_map(|(id, watch)| {
+            if watch.request.progress_notify && watch.next <= revision + 1 {
+                watch.silence += silence;
+            }
+            (watch.silence > 3 * progress_interval())
+                .then(|| format!("the periodic progress of watch {id}"))
+        })
+    }
+
     /// Describes the first thing that the stream lacks, up to a revision.
     pub fn owed(&self, reference: &ReferenceStore, revision: Revision) -> Option<String> {
         let is_excused = |request: &RequestUnion| {
@@ -396,30 +411,4 @@ impl WatchStream {
 
 fn revision_of(response: &pb::WatchResponse) -> Revision {
     response.header.map_or(0, |header| natural(header.revision))
-}
-
-impl WatchState {
-    /// Returns the next events up to a revision.
-    fn expected(&self, reference: &ReferenceStore, through: Revision) -> Vec<mvccpb::Event> {
-        let changes = reference.changes_between(&self.keys, self.next, through);
-        let events = changes.map(|(revision, key, kv)| {
-            let deleted = mvccpb::KeyValue {
-                key: key.clone(),
-                mod_revision: revision as i64,
-                ..Default::default()
-            };
-            let previous = reference
-                .get(key, revision - 1)
-                .filter(|_| self.request.prev_kv);
-            // A type of event has the number of the filter that leaves it out.
-            mvccpb::Event {
-                r#type: i32::from(kv.is_none()),
-                kv: Some(kv.map_or(deleted, key_value)),
-                prev_kv: previous.map(key_value),
-            }
-        });
-        events
-            .filter(|event| !self.request.filters.contains(&event.r#type))
-            .collect()
-    }
 }
