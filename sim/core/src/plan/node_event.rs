@@ -66,6 +66,8 @@ pub enum NodeEvent {
     QuarantineMarked,
     /// Another step in the directory of the evidence.
     EvidenceKept,
+    /// It began to use another membership: as a leader before it sent the change, or at its start.
+    MembershipUsed,
     /// The node has written a file at the place of backups.
     ObjectWritten,
     /// The node has deleted a file there.
@@ -75,7 +77,7 @@ pub enum NodeEvent {
 }
 
 impl NodeEvent {
-    /// All kinds that occur in runs without backups, a quarantine or pods.
+    /// The kinds that any fault may wait for. The others occur only in some procedures.
     pub const ALL: [NodeEvent; 26] = [
         NodeEvent::Leader,
         NodeEvent::VoteSent,

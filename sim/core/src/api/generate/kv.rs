@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use sisyphus::{
     machine::TXN_DEPTH_MAX,
+    rng::Rng,
     rpc::proto::etcdserverpb::{
         self as pb,
         compare::{CompareTarget, TargetUnion},
@@ -36,9 +37,32 @@ const OPERATIONS_MAX: usize = 128;
 /// The highest limit on a size that requests reach, in bytes.
 const REACHED_BYTES_MAX: usize = 4 << 10;
 
+/// The share of puts and deletions that are sent in nested transactions.
+const NESTED: f64 = 0.2;
+
 /// Returns a key with the prefix.
 pub(super) fn prefixed(key: &[u8]) -> Bytes {
     [&[KEY_PREFIX], key].concat().into()
+}
+
+/// Puts a share of the writes into a transaction within another, where the same rules hold for them.
+pub(super) fn sometimes_nested(request: ApiRequest, mut rng: Rng) -> ApiRequest {
+    let is_nested = rng.chance(NESTED);
+    let write = match request {
+        ApiRequest::Put(put) if is_nested => Request::RequestPut(put),
+        ApiRequest::DeleteRange(delete) if is_nested => Request::RequestDeleteRange(delete),
+        request => return request,
+    };
+    ApiRequest::Txn(txn_of(Request::RequestTxn(txn_of(write))))
+}
+
+/// Returns a transaction that only executes a request.
+fn txn_of(request: Request) -> pb::TxnRequest {
+    let request = Some(request);
+    pb::TxnRequest {
+        success: vec![pb::RequestOp { request }],
+        ..Default::default()
+    }
 }
 
 impl OperationDraws<'_> {
@@ -235,18 +259,13 @@ impl OperationDraws<'_> {
     /// Generates a transaction whose length or depth is at the limit, or one above.
     fn txn_at_limit(&mut self) -> pb::TxnRequest {
         let excess = self.rng.below(2) as usize;
-        let op = |request| pb::RequestOp {
-            request: Some(request),
-        };
         let key = prefixed(b"g");
-        let mut txn = pb::TxnRequest {
-            success: vec![op(Request::RequestPut(self.put()))],
-            ..Default::default()
-        };
-        let read = op(Request::RequestRange(pb::RangeRequest {
+        let mut txn = txn_of(Request::RequestPut(self.put()));
+        let request = Some(Request::RequestRange(pb::RangeRequest {
             key: key.clone(),
             ..Default::default()
         }));
+        let read = pb::RequestOp { request };
         match self.rng.below(4) {
             0 => {
                 txn.compare = vec![
@@ -261,11 +280,7 @@ impl OperationDraws<'_> {
             2 => txn.failure.resize(OPERATIONS_MAX + excess, read),
             _ => {
                 for _ in 0..TXN_DEPTH_MAX + excess {
-                    let success = vec![op(Request::RequestTxn(txn))];
-                    txn = pb::TxnRequest {
-                        success,
-                        ..Default::default()
-                    };
+                    txn = txn_of(Request::RequestTxn(txn));
                 }
             }
         }

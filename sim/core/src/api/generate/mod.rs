@@ -39,6 +39,9 @@ const REQUIRE_LEADER: f64 = 0.25;
 /// The share of blocking calls whose clients wait for ever.
 const PATIENT: f64 = 0.1;
 
+/// The share of calls whose timeouts outlast several faults, such as a partition, a snapshot and an election.
+const LONG_TIMEOUTS: f64 = 0.15;
+
 /// The generator of one operation.
 pub(crate) struct OperationDraws<'a> {
     pub rng: Rng,
@@ -55,6 +58,7 @@ impl OperationDraws<'_> {
     /// Generates an operation of a client with this role.
     pub fn operation(mut self, role: ClientRole) -> ApiOperation {
         let (request, further) = self.messages(role);
+        let request = kv::sometimes_nested(request, self.rng.fork("nested"));
         let (request, further, credential) = match self.credential(role) {
             Ok(credential) => (request, further, credential),
             Err(login) => (
@@ -64,6 +68,8 @@ impl OperationDraws<'_> {
             ),
         };
         let timeout_ms = self.rng.between(300, 800);
+        let is_long = self.rng.fork("long timeout").chance(LONG_TIMEOUTS);
+        let timeout_ms = if is_long { 5 * timeout_ms } else { timeout_ms };
         let (timeout_ms, cancel_ms) = match () {
             () if request.is_stream() => {
                 let sending_ms: u64 = further.iter().map(|(ms, _)| ms).sum();

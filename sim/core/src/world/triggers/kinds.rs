@@ -26,9 +26,8 @@ pub(in crate::world) fn events_of_replica(event: &Event<'_>) -> [Option<NodeEven
         Event::Acknowledged { .. } => (NodeEvent::Acknowledged, None),
         Event::Installed { .. } => (NodeEvent::SnapshotInstalled, None),
         Event::ChunkSent { .. } => (NodeEvent::ChunkSent, None),
-        Event::Restored { .. } | Event::Received { .. } | Event::Members { .. } => {
-            return [None; 2];
-        }
+        Event::Members { .. } => (NodeEvent::MembershipUsed, None),
+        Event::Restored { .. } | Event::Received { .. } => return [None; 2],
     };
     [Some(kind), special]
 }
