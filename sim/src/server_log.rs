@@ -93,15 +93,13 @@ impl ServerLog {
             );
             outcome.violation.get_or_insert(Violation::new("MEM", what));
         }
-        let has_fault =
-            |is_such: fn(&FaultKind) -> bool| plan.faults.iter().any(|it| is_such(&it.what));
-        let may_disagree = is_beyond || has_fault(|what| *what == FaultKind::Disagreement);
+        let may_disagree = is_beyond || plan.has_fault(|what| *what == FaultKind::Disagreement);
         if self.disagreements.load(Ordering::Relaxed) > 0 && !may_disagree {
             let what = "a server has logged that a shard disagrees with shard 0";
             outcome.violation.get_or_insert(Violation::new("SMS", what));
         }
         let may_differ = may_disagree
-            || has_fault(|what| {
+            || plan.has_fault(|what| {
                 use FaultKind::{Diverge, Divergence, WrongValue};
                 matches!(what, Diverge { .. } | Divergence | WrongValue { .. })
             });

@@ -1,6 +1,6 @@
 //! The scenarios by which `cargo sim run` selects seeds.
 
-use crate::plan::{Deployment, Fault, FaultKind, Plan, Until};
+use crate::plan::{Deployment, FaultKind, Plan, Trigger, Until};
 
 /// A part that only some seeds have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -30,6 +30,8 @@ pub(super) enum Scenario {
     Rollback,
     /// A fault of a minority lasts while the others must serve.
     Lasting,
+    /// All disks of the settled cluster become slow.
+    SlowDisks,
     /// The side run converts directories of release 0.1.
     Migration,
     /// It adopts directories of etcd's restore.
@@ -48,27 +50,27 @@ impl Scenario {
 
     /// Returns true if the plan of a cluster has it.
     pub fn is_in(self, plan: &Plan) -> bool {
-        let has_fault = |is_such: fn(&Fault) -> bool| plan.faults.iter().any(is_such);
         match self {
             Scenario::StatefulSet => plan.deployment.chart().is_some(),
             Scenario::InitialCluster => plan.deployment == Deployment::EtcdFlags,
             Scenario::Shards => plan.shards > 1,
             Scenario::Redis => plan.has_redis(),
-            Scenario::Rival => has_fault(|fault| fault.what == FaultKind::RivalCluster),
-            Scenario::Rebuilt => has_fault(|fault| matches!(fault.what, FaultKind::Diverge { .. })),
-            Scenario::Diverged => has_fault(|fault| fault.what == FaultKind::Divergence),
-            Scenario::Rot => has_fault(|fault| matches!(fault.what, FaultKind::Rot(_))),
-            Scenario::Disagreement => has_fault(|fault| fault.what == FaultKind::Disagreement),
-            Scenario::Rollback => {
-                has_fault(|fault| matches!(fault.what, FaultKind::Rollback { .. }))
-            }
+            Scenario::Rival => plan.has_fault(|what| *what == FaultKind::RivalCluster),
+            Scenario::Rebuilt => plan.has_fault(|what| matches!(what, FaultKind::Diverge { .. })),
+            Scenario::Diverged => plan.has_fault(|what| *what == FaultKind::Divergence),
+            Scenario::Rot => plan.has_fault(|what| matches!(what, FaultKind::Rot(_))),
+            Scenario::Disagreement => plan.has_fault(|what| *what == FaultKind::Disagreement),
+            Scenario::Rollback => plan.has_fault(|what| matches!(what, FaultKind::Rollback { .. })),
             Scenario::Lasting => {
-                has_fault(|fault| fault.until == Until::Never && !fault.when.is_late())
+                (plan.faults.iter()).any(|it| it.until == Until::Never && !it.when.is_late())
             }
-            Scenario::OneNode => has_fault(|fault| {
+            Scenario::SlowDisks => plan.faults.iter().any(|it| {
+                it.when == Trigger::Settled && matches!(it.what, FaultKind::Disks { .. })
+            }),
+            Scenario::OneNode => plan.has_fault(|what| {
                 use FaultKind::*;
                 matches!(
-                    fault.what,
+                    what,
                     NeededDamage { .. }
                         | Rollback { .. }
                         | Clone { .. }

@@ -58,6 +58,7 @@ pub const PROBES: &[&str] = &[
     "a request waited for a leader",
     "an answer to another node was repeated",
     "a snapshot chunk was lost",
+    "a state was falsified without an intact majority",
     "a snapshot contained only the last changes",
     "a snapshot transfer was aborted",
     "a snapshot transfer was resumed",
@@ -172,7 +173,8 @@ pub const PROBES: &[&str] = &[
 pub const WRITES_LOST: &str = "writes were lost while their only copy was out of reach";
 
 /// Rare events that may need more than 2,000 runs.
-const SCARCE: [&str; 15] = [
+const SCARCE: [&str; 16] = [
+    "a state was falsified without an intact majority",
     "a range ended before its limit",
     "the survivors of a split were saved",
     "the end of a lease cancelled its held grant",

@@ -319,6 +319,11 @@ impl Plan {
         self.faults.iter().all(|fault| fault.when.is_late())
     }
 
+    /// Returns true if it has a fault of such a kind.
+    pub fn has_fault(&self, is_such: impl Fn(&FaultKind) -> bool) -> bool {
+        self.faults.iter().any(|fault| is_such(&fault.what))
+    }
+
     /// Returns the indices of the faults with this trigger.
     pub fn faults_at(&self, trigger: &Trigger) -> Vec<usize> {
         let indices = 0..self.faults.len();

@@ -38,7 +38,7 @@ use crate::{
         Violation,
         calls::{CallEvent, CallFacts, CallId},
     },
-    plan::{Fault, FaultKind},
+    plan::FaultKind,
 };
 
 /// The interval at which a call that requires a leader is checked.
@@ -270,7 +270,7 @@ impl CallHandler {
             _ if plan.shards > 1 => None,
             // A lack of memory slows the reading of events.
             _ if small_memory_budget().is_some() => None,
-            ApiRequest::Watch(_) if !plan.faults.iter().any(slows_nodes) => Some(WATCH_DELAY_MAX),
+            ApiRequest::Watch(_) if !plan.has_fault(slows_nodes) => Some(WATCH_DELAY_MAX),
             // A read that is turned away is repeated only after a pause.
             ApiRequest::Observe(_)
                 if plan.is_calm() && !plan.buggify && !has_short_read_queues() =>
@@ -303,8 +303,8 @@ impl CallHandler {
         let (plan, operation) = (&self.world.plan, &self.operation);
         let delays_reads =
             |fault: &FaultKind| matches!(fault, FaultKind::Disks { .. } | FaultKind::Stuck { .. });
-        let may_be_held = matches!(operation.request, ApiRequest::Watch(_))
-            && plan.faults.iter().any(|fault| delays_reads(&fault.what));
+        let may_be_held =
+            matches!(operation.request, ApiRequest::Watch(_)) && plan.has_fault(delays_reads);
         let lasts = operation.request.is_stream() || operation.request.is_blocking();
         if !operation.requires_leader || !lasts || may_be_held {
             return pending().await;
@@ -333,10 +333,10 @@ impl CallHandler {
 }
 
 /// Returns true if a fault can keep a running node from sending what it has applied.
-fn slows_nodes(fault: &Fault) -> bool {
+fn slows_nodes(fault: &FaultKind) -> bool {
     use FaultKind::*;
     matches!(
-        fault.what,
+        fault,
         Pause { .. } | Disks { .. } | Failing { .. } | Stuck { .. } | Damage { .. } | Clock { .. }
     )
 }

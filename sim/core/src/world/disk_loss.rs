@@ -10,7 +10,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use serde_json::json;
 use sisyphus::types::NodeId;
 
-use super::{World, failure_policy::Copies, fleet::votes};
+use super::{World, fleet::votes};
 use crate::{plan::Deployment, trace::EventSource};
 
 /// The pause before the process of a node is started again, in microseconds.
@@ -37,7 +37,7 @@ impl World {
     fn can_return(&self, node: NodeId) -> bool {
         !self.is_beyond()
             && self.settled_voters().is_some_and(|it| it.contains(&node))
-            && self.tolerates_loss_of(node, Copies::None)
+            && self.tolerates_loss_of(node)
             && self.is_known_everywhere(node)
             && self.is_found(node)
     }

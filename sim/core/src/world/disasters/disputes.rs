@@ -33,6 +33,7 @@ impl World {
     /// it is the first false one, and a majority is intact.
     pub(super) fn begin_falsehood(self: &Arc<Self>, victim: NodeId, how: Falsification) {
         if self.victim().is_some() || !self.has_core_beside(&[victim].into()) {
+            self.saw("a state was falsified without an intact majority");
             self.exceed_budget();
         }
         self.with_node(victim, |state| state.falsified = Some(how));

@@ -100,8 +100,8 @@ impl World {
     }
 
     /// Returns whether the settled cluster would owe everything after the loss of the data of `node`.
-    pub(in crate::world) fn tolerates_loss_of(&self, node: NodeId, copies: Copies) -> bool {
-        !self.is_changing_members() && self.shortfalls(&[node].into(), copies).is_empty()
+    pub(in crate::world) fn tolerates_loss_of(&self, node: NodeId) -> bool {
+        !self.is_changing_members() && self.has_core_beside(&[node].into())
     }
 
     /// Records what the cluster does not owe any more, after a fault has impaired a node.

@@ -46,8 +46,6 @@ const CONTROL_PLANE: [u8; 4] = [10, 0, 2, 2];
 pub(crate) struct Kubernetes {
     world: WorldLink,
     objects: Mutex<KubernetesObjects>,
-    /// The nodes that have lost their volumes before the bootstrap was recorded.
-    early_losses: Mutex<Vec<NodeId>>,
     tenures: Mutex<MemberTenures>,
     /// The faults whose steps the operator has not completed, by their indices in the plan.
     steps: Mutex<VecDeque<usize>>,
@@ -77,7 +75,6 @@ impl Kubernetes {
         Arc::new(Kubernetes {
             world,
             objects: Mutex::default(),
-            early_losses: Mutex::default(),
             tenures: Mutex::default(),
             steps: Mutex::default(),
         })
@@ -132,7 +129,7 @@ impl Kubernetes {
 
     /// Returns true if `node` has lost its volume so early that it takes its old id again if it reaches nobody.
     pub(super) fn may_bootstrap_again(&self, node: NodeId) -> bool {
-        self.early_losses.lock().contains(&node)
+        self.tenures.lock().has_lost_early(node)
     }
 
     /// Returns true if a node accepts clients, and follows a leader that it can reach.
@@ -189,9 +186,13 @@ impl Kubernetes {
 
     /// Empties the volume of a pod that is still wanted.
     pub(crate) fn lose_volume(&self, ordinal: usize) {
-        if self.recorded_join().is_empty() {
-            self.early_losses.lock().push(self.pod_node(ordinal));
-        }
+        let is_early = self.recorded_join().is_empty();
+        let now_ms = self.world.get().now_ms();
+        let node = self.pod_node(ordinal);
+        self.tenures
+            .lock()
+            .tenure(node, ordinal, now_ms)
+            .has_lost_early = is_early;
         self.empty_volume(ordinal);
     }
 

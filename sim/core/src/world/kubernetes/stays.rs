@@ -24,12 +24,14 @@ pub(super) struct MemberTenures {
 
 /// The past of one member.
 #[derive(Debug, Default)]
-struct MemberTenure {
+pub(super) struct MemberTenure {
     ordinal: usize,
     first_seen_ms: u64,
     was_listed: bool,
     has_served: bool,
     has_lost_volume: bool,
+    /// True if the last such loss came before the bootstrap was recorded.
+    pub has_lost_early: bool,
     /// True if the cluster did not know that volume. Then the member keeps its id on the next one.
     may_return: bool,
     /// True once it has served on that.
@@ -113,7 +115,15 @@ impl MemberTenures {
         (tenure.has_served && !tenure.has_lost_volume).then_some(tenure.ordinal)
     }
 
-    fn tenure(&mut self, id: NodeId, ordinal: usize, now_ms: u64) -> &mut MemberTenure {
+    /// Returns true if a member has lost its last volume before the bootstrap was recorded.
+    pub fn has_lost_early(&self, member: NodeId) -> bool {
+        self.members
+            .get(&member)
+            .is_some_and(|it| it.has_lost_early)
+    }
+
+    /// Returns the past of a member, which begins now if it is new.
+    pub fn tenure(&mut self, id: NodeId, ordinal: usize, now_ms: u64) -> &mut MemberTenure {
         let new = MemberTenure {
             ordinal,
             first_seen_ms: now_ms,
