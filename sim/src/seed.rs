@@ -129,8 +129,9 @@ impl AnyPlan {
     /// Reads a plan of any kind from JSON. Errors: the defect.
     fn parse(json: &str) -> Result<AnyPlan, String> {
         let fields = serde_json::from_str::<Map<String, Value>>(json);
-        let fields = fields.map_err(|error| error.to_string())?;
-        if fields.len() != 1 {
+        let remedy = "a plan is a JSON object, as `cargo sim show SEED --json` prints one";
+        let fields = fields.map_err(|error| format!("{error}: {remedy}"))?;
+        if fields.len() != 1 || fields.contains_key("version") {
             return Ok(AnyPlan::Cluster(Box::new(Plan::parse(json)?)));
         }
         if let Some(name) = former_deployment(&fields) {

@@ -79,8 +79,17 @@ fn replay_cluster(plan: &Plan, trace: bool) -> Replayed {
         0 => String::new(),
         _ => format!("{WRITES_LOST}: from then on the run was beyond the fault budget\n"),
     };
+    let has_struck = |place: usize| outcome.strikes.iter().any(|it| it.place == place);
+    let idle = plan
+        .faults
+        .iter()
+        .enumerate()
+        .filter(|(place, _)| !has_struck(*place));
+    let idle = idle
+        .map(|(place, fault)| format!("faults[{place}] found no trigger or no target: {fault}\n"));
+    let idle = String::from_iter(idle);
     let text = format!(
-        "{result}{loss}client operations: {done} done, {failed} not done, {unknown} unknown\n\
+        "{result}{idle}{loss}client operations: {done} done, {failed} not done, {unknown} unknown\n\
          events: {}, hash {:016x}\n",
         outcome.events, outcome.hash
     );

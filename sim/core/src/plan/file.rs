@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::de::DeserializeOwned;
 
-use sisyphus::machine::SHARDS_MAX;
+use sisyphus::{config::Limits, machine::SHARDS_MAX, raft::PRIORITY_MAX};
 
 use super::{
     CLIENTS_MAX, ClientRole, Fault, FaultKind, NODES_MAX, OPERATIONS_PER_CLUSTER, PODS_MAX, Plan,
@@ -26,6 +26,17 @@ const IDLE_HOURS_MAX: u64 = 1_000;
 
 /// The directories that a node may lose; the empty path stands for its disk.
 const DIRECTORIES: [&str; 3] = ["", "log", "shard-0"];
+
+/// A size that the values of Redis clients stay below, in bytes.
+const REDIS_VALUE_BYTES: usize = 1 << 10;
+
+/// The end of the error about limits without heartbeats.
+const HEARTBEATS: &str = "heartbeat_ticks` must be at least 1, and below `election_ticks`";
+
+/// Returns true if a leader with these limits sends a heartbeat within each election timeout.
+fn has_heartbeats(limits: &Limits) -> bool {
+    (1..limits.election_ticks).contains(&limits.heartbeat_ticks)
+}
 
 /// Returns the text of the plan at `path`, which may be a pipe. Errors: the path, and the defect.
 #[expect(
@@ -102,10 +113,8 @@ impl Plan {
                 "`script` names client {client}: it must be at most {CLIENTS_MAX}, or one of `api.roles`"
             ));
         }
-        if self.api.roles.len() > ROLES_MAX || self.api.token_ttl_s == 0 {
-            return Err(format!(
-                "`api` must have at most {ROLES_MAX} roles, and a `token_ttl_s` above 0"
-            ));
+        if self.api.roles.len() > ROLES_MAX {
+            return Err(format!("`api` must have at most {ROLES_MAX} roles"));
         }
         self.workload.check()?;
         let (slots, phase) = (1..=self.nodes + SPARES, 0..=PHASE_MS_MAX);
@@ -113,7 +122,12 @@ impl Plan {
             self,
             &[
                 ("nodes", slots.clone()),
-                ("node", slots),
+                ("node", slots.clone()),
+                ("zone", slots),
+                ("leader-and", 0..=NODES_MAX + SPARES),
+                ("clients", 0..=CLIENTS_MAX),
+                ("priority", 0..=PRIORITY_MAX.into()),
+                ("token_ttl_s", 1..=u32::MAX.into()),
                 ("shards", 1..=SHARDS_MAX.into()),
                 ("idle_hours", 0..=IDLE_HOURS_MAX),
                 ("replicas", 1..=PODS_MAX as u64),
@@ -150,8 +164,12 @@ impl Plan {
     fn check_combinations(&self) -> Result<(), String> {
         let has_pods = self.deployment.chart().is_some();
         let has_administrator = self.api.roles.contains(&ClientRole::Administrator);
-        let defect = if !(1..self.limits.election_ticks).contains(&self.limits.heartbeat_ticks) {
-            "`limits.heartbeat_ticks` must be at least 1, and below `election_ticks`".to_owned()
+        let defect = if !has_heartbeats(&self.limits) {
+            format!("`limits.{HEARTBEATS}")
+        } else if self.has_redis() && self.limits.value_bytes_max < REDIS_VALUE_BYTES {
+            format!(
+                "the role `redis` needs a `limits.value_bytes_max` of at least {REDIS_VALUE_BYTES}"
+            )
         } else if has_administrator && !self.users && self.script.is_none() {
             // A script may end before its administrator has required them.
             "the role `administrator` requires logins: set `users` to true".to_owned()
@@ -193,6 +211,9 @@ impl Plan {
                 {
                     "when` is after the fault phase: use a fault that lasts, and `never` ends"
                         .to_owned()
+                }
+                (_, FaultKind::Reconfigure { limits, .. }) if !has_heartbeats(limits) => {
+                    format!("what.limits.{HEARTBEATS}")
                 }
                 (_, FaultKind::Wipe { directory, .. }) if !DIRECTORIES.contains(&&**directory) => {
                     format!("what.directory` is {directory:?}: it must be one of {DIRECTORIES:?}")

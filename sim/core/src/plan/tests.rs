@@ -169,6 +169,26 @@ fn an_invalid_plan_is_rejected_with_the_name_of_the_field() {
     refused("safety_ms", "safty_ms", "safty_ms");
     refused("\"until\": {", "\"until\": { \"x\": 1,", "faults[0].until");
     refused("\"tick_ms\": ", "\"tick_ms\": -", "limits.tick_ms");
+    for (what, reason) in [
+        (r#""crash", "who": {"leader-and": 99}"#, "leader-and` is 99"),
+        (r#""crash", "who": {"zone": 99}"#, "zone` is 99"),
+        (
+            r#""burst", "clients": 300, "operations": 1"#,
+            "clients` is 300",
+        ),
+        (
+            r#""reconfigure", "who": "all", "limits": {"priority": 200}"#,
+            "priority` is 200",
+        ),
+        (
+            r#""reconfigure", "who": "all", "limits": {"heartbeat_ticks": 0}"#,
+            "`faults[0].what.limits.heartbeat_ticks`",
+        ),
+    ] {
+        let times = r#""when": {"kind": "at", "ms": 1}, "until": {"kind": "healed"}"#;
+        let faults = format!(r#""faults": [{{{times}, "what": {{"kind": {what}}}}},"#);
+        refused("\"faults\": [", &faults, reason);
+    }
     refused("{\n  \"version\"", "{} {\n  \"version\"", "missing field");
     let error = Plan::parse(&format!("{} x", plan.to_json())).unwrap_err();
     assert!(error.contains("trailing"), "{error}");

@@ -122,6 +122,10 @@ impl World {
     /// Returns the violation of a healed cluster that makes no progress, with the status of its replicas.
     pub(crate) fn stuck(&self, what: impl Display) -> Violation {
         let status = self.status_line() + &self.kubernetes.describe_set();
-        Violation::new("LIVE", format!("after all faults ended, {what}{status}"))
+        let patience = format!("the plan's `liveness_ms` is {}", self.plan.liveness_ms);
+        Violation::new(
+            "LIVE",
+            format!("in the liveness phase, {what}\n{patience}{status}"),
+        )
     }
 }
