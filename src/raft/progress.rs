@@ -154,6 +154,11 @@ impl Progress {
         self.active
     }
 
+    /// Returns whether the peer has sent a message in this period or the last one. At the start of a period no peer has yet.
+    pub fn was_lately_active(&self) -> bool {
+        self.active || self.was_active
+    }
+
     /// Begins a new period in which the peer must send a message to count as active.
     pub fn reset_activity(&mut self) {
         self.was_active = std::mem::take(&mut self.active);
@@ -361,7 +366,7 @@ impl Progress {
                 ProgressState::Replicate { .. } => PeerState::Replicate,
                 ProgressState::Snapshot(_) => PeerState::Snapshot,
             },
-            active: self.active || self.was_active,
+            active: self.was_lately_active(),
         }
     }
 }

@@ -58,15 +58,22 @@ impl Leader {
         }
     }
 
-    /// Returns the most suitable active voter: first one that has all committed entries, then the one with
-    /// the highest priority, then the one with the longest matching log.
+    /// Returns the most suitable voter that was lately active: first one that is so in this period, then one that has all
+    /// committed entries, then the one with the highest priority, then the one with the longest matching log.
     fn best_successor(&self, shared: &SharedState) -> Option<NodeId> {
         let voters = &shared.membership().voters;
-        let present = |(id, peer): &(&NodeId, &Progress)| voters.contains(id) && peer.is_active();
+        let present =
+            |(id, peer): &(&NodeId, &Progress)| voters.contains(id) && peer.was_lately_active();
         let candidates = self.peers.iter().filter(present);
         let best = candidates.max_by_key(|(id, peer)| {
             let (matched, priority) = (peer.matched(), peer.priority());
-            (matched >= shared.commit, priority, matched, Reverse(**id))
+            (
+                peer.is_active(),
+                matched >= shared.commit,
+                priority,
+                matched,
+                Reverse(**id),
+            )
         });
         best.map(|(id, _)| *id)
     }

@@ -291,6 +291,15 @@ fn leadership_is_not_transferred_to_an_unsuitable_replica() {
 }
 
 #[test]
+fn a_successor_is_found_before_any_peer_has_answered_in_a_new_period() {
+    let mut group = Group::new(3, 0);
+    group.elect(1);
+    group.cut.insert(NodeId(1));
+    group.tick(config().election_ticks);
+    assert_eq!(group.raft(1).transfer_leadership(None), Ok(NodeId(2)));
+}
+
+#[test]
 fn the_successor_catches_up_first_and_the_transfer_times_out() {
     let mut group = Group::new(3, 0);
     group.elect(1);
