@@ -24,11 +24,16 @@ use super::{Entry, LossFinding, NoticeBody, Raft};
 use crate::types::{LogPosition, NodeId, Term};
 
 impl SharedState {
-    /// Asks a holder for its entries once in every election timeout, if no leader has emerged.
-    pub fn tick_fetch(&mut self) {
+    /// Returns true once in every election timeout, if no leader has emerged within the patience.
+    pub fn is_due_to_ask(&self) -> bool {
         let waited = self.leaderless_ticks.checked_sub(self.roll_call.patience());
         let interval = self.config.election_ticks.into();
-        if !waited.is_some_and(|ticks| ticks.is_multiple_of(interval)) {
+        waited.is_some_and(|ticks| ticks.is_multiple_of(interval))
+    }
+
+    /// Asks a holder for its entries, if that is due.
+    pub fn tick_fetch(&mut self) {
+        if !self.is_due_to_ask() {
             return;
         }
         let after = self.log.last();

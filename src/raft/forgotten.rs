@@ -12,11 +12,15 @@
 //! | has committed a history that would win by its terms | it is outvoted, and its node replaces its log |
 //! | is the only voter, and has a history that would lose | it has lost entries: it stops leading, and the others restore its log |
 //! | has other voters, and has committed nothing later | it may merely lag, and the usual rules apply |
+//!
+//! The others may also have forgotten a *removal*, and follow the removed member. A node that remembers the removal rejects that
+//! leader, so no entry reaches it. It asks its voters for reports instead. Ids are not used again, so a later committed
+//! membership with that member belongs to another history, which has outvoted this one.
 
 use super::role::Role;
 use super::shared::SharedState;
-use super::{Base, Body, LogConflict, Membership, Message, Raft};
-use crate::types::NodeId;
+use super::{Base, Body, LogConflict, Membership, Message, Notice, NoticeBody, Raft};
+use crate::types::{LogPosition, NodeId};
 
 impl SharedState {
     /// Returns whether this replica is the only voter, as far as it knows.
@@ -63,18 +67,52 @@ impl Raft {
             false => shared.committed(),
         };
         if own >= at {
-            shared.report_conflict(LogConflict {
-                at: own,
-                peer: Some(peer),
-                is_outvoted: true,
-            });
+            self.give_way(peer, own);
         } else if shared.is_only_voter() {
             shared.begin_recovery();
-        } else {
-            return;
+            self.resume_following();
         }
+    }
+
+    /// Records that the history of a peer has outvoted the entry `own`.
+    fn give_way(&mut self, peer: NodeId, own: LogPosition) {
+        self.shared.report_conflict(LogConflict {
+            at: own,
+            peer: Some(peer),
+            is_outvoted: true,
+        });
+        self.resume_following();
+    }
+
+    fn resume_following(&mut self) {
         if !matches!(self.role, Role::Follower(_)) {
             self.transition(self.shared.step_down());
+        }
+    }
+}
+
+#[doc(hidden)]
+impl Raft {
+    /// Asks the other voters for their reports now and then, if no leader has emerged. To be called once in every tick.
+    pub fn inquire_of_voters(&mut self) {
+        let shared = &mut self.shared;
+        if shared.is_due_to_ask() {
+            let own = shared.id();
+            let voters = shared.membership().electors().filter(|id| *id != own);
+            (Vec::from_iter(voters).into_iter()).for_each(|voter| shared.inquire(voter));
+        }
+    }
+
+    /// Gives way if a notice reports a later committed membership with a member that `was_removed` for good.
+    pub fn compare_removals(&mut self, notice: &Notice, was_removed: impl Fn(NodeId) -> bool) {
+        let NoticeBody::Report { report, .. } = &notice.body else {
+            return;
+        };
+        let own = self.shared.report(false).committed;
+        let has_returned = |id| was_removed(id) && !own.membership.contains(id);
+        let mut members = report.committed.membership.members().into_iter();
+        if report.committed.at > own.at && !self.has_leader() && members.any(has_returned) {
+            self.give_way(notice.from, own.at);
         }
     }
 }

@@ -3,7 +3,7 @@
 //! | notice | purpose | module |
 //! |---|---|---|
 //! | `Inquiry`, `Report` | a replica that has lost entries learns of all other logs | `census.rs` |
-//! | `Inquiry`, `Report` | a replica learns of voters that it has forgotten | `forgotten.rs` |
+//! | `Inquiry`, `Report` | a replica learns of voters that it has forgotten, or of a removal that the others have | `forgotten.rs` |
 //! | `Fetch`, `Entries` | a replica gets the log of one that does not manage to lead | `fetch.rs` |
 //! | `Busy` | a leader tells a slow follower from a broken link | `stall.rs` |
 //! | `Probe`, `Echo` | a leader learns that its links lose large packets | `link_check.rs` |

@@ -15,6 +15,7 @@ use crate::{
     env::task::watch,
     machine::{Caller, LeaseChange, Machine},
     node::{replica::resources::NodeResources, shard::SYSTEM, waiter::Waiter},
+    raft::Notice,
     rpc::LeaseRequest,
     types::{Revision, ShardId},
 };
@@ -111,6 +112,14 @@ impl Duties {
             Duties::System(system) => system.tick(group, proposer),
             Duties::Data(data) => data.tick(group),
         }
+    }
+
+    /// Passes the notice of a peer to Raft.
+    pub fn notice(&self, group: &mut RaftGroup, notice: Notice) {
+        if let Duties::System(system) = self {
+            system.notice(group, &notice);
+        }
+        group.notice(notice);
     }
 
     /// Follows the applied state, in which these leases have changed.

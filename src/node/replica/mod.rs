@@ -278,7 +278,7 @@ impl Replica {
         let group = &mut self.group;
         let (from, body) = match message {
             InboxMessage::Body(from, body) => (from, body),
-            InboxMessage::Notice(notice) => return group.notice(notice),
+            InboxMessage::Notice(notice) => return self.duties.notice(group, notice),
         };
         match body {
             PeerBody::Raft(message) => self.step(message),

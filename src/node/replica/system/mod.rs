@@ -31,6 +31,7 @@ use crate::{
     env::task::watch,
     machine::{ClientTxn, LeaseChange, Machine, Reader, SlotMap},
     node::replica::resources::NodeResources,
+    raft::Notice,
 };
 
 /// The state of these duties in one replica.
@@ -42,6 +43,8 @@ pub(super) struct SystemDuties {
     pub coordinator: Coordinator,
     placer: Placer,
     reader: Reader,
+    /// The applied members.
+    roster: watch::Receiver<Roster>,
     /// The applied slots; `None` without data shards.
     map: Option<SlotMap>,
 }
@@ -58,16 +61,24 @@ impl SystemDuties {
             admin: Admin::new(machine.reader(), roster.clone(), &node.options),
             timers: LeaseTimers::new(machine.take_lease_changes()),
             lease_requests: LeaseRequests::default(),
-            upkeep: Upkeep::new(machine.reader(), roster, node),
+            upkeep: Upkeep::new(machine.reader(), roster.clone(), node),
             coordinator: Coordinator::new(machine.reader()),
             placer: Placer::new(machine.reader(), space.low_members()),
             reader: machine.reader(),
+            roster,
             map: machine.reader().slot_map(),
         }
     }
 
-    /// Performs the duties that are due, if this replica leads.
+    /// Has Raft compare the report of a peer with the removals that this replica has applied.
+    pub fn notice(&self, group: &mut RaftGroup, notice: &Notice) {
+        let was_removed = |id| self.roster.borrow().members.was_removed(id);
+        group.raft.compare_removals(notice, was_removed);
+    }
+
+    /// Performs the duties that are due, if this replica leads. Without a leader it looks for one that its node rejects.
     pub fn tick(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) {
+        group.raft.inquire_of_voters();
         if group.is_leader() && !group.applier.cannot_apply() {
             self.timers.tick(group, proposer);
             self.upkeep.tick(group, proposer);

@@ -28,6 +28,9 @@ const WITHOUT_HOLDERS: f64 = 0.6;
 /// The share of those whose lost history is so long that it has more entries than the other one when they meet.
 const LONG_HISTORY: f64 = 0.7;
 
+/// The share of those whose lost history removes a lagger, which is a member of the other one.
+const LOST_REMOVAL: f64 = 0.3;
+
 /// The clients of a burst; the operations of each that make such a history long; and those of each when the histories meet.
 const BURST_CLIENTS: u64 = 12;
 const LOST_OPERATIONS: u64 = 60;
@@ -287,6 +290,10 @@ impl EpisodeGenerator<'_> {
                 from_ms: back_ms,
             };
             self.burst(election, LAST_OPERATIONS);
+            if self.rng.chance(LOST_REMOVAL) {
+                let who = self.after_victim(self.laggers().start);
+                self.add(self.from_ms + 10, self.to_ms, FaultKind::Shrink { who });
+            }
             for ms in [self.from_ms + 1, back_ms - 1] {
                 let who = FaultTarget::All;
                 self.add(ms, ms + 5, FaultKind::Crash { who });
