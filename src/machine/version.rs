@@ -88,6 +88,8 @@ pub mod since {
     pub const MANY_LEASES: u32 = 6;
     /// A leader checks that its links pass large packets.
     pub const LINK_CHECKS: u32 = 6;
+    /// The log of a new shard begins in the term of its split.
+    pub const SPLIT_TERMS: u32 = 6;
 }
 
 /// Returns the newest cluster version that these members permit.

@@ -27,6 +27,11 @@ impl Raft {
         self.epoch() * first_term(1)
     }
 
+    /// Returns the distance of a term from the first one of its epoch.
+    pub fn within_epoch(term: Term) -> Term {
+        term % first_term(1)
+    }
+
     /// Returns whether a term is of an earlier epoch than this one.
     pub fn precedes_epoch(term: Term, epoch: u32) -> bool {
         term < first_term(epoch)

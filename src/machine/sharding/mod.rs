@@ -100,8 +100,8 @@ pub(super) use remote::{RemoteRange, RemoteShard, RemoteVersions};
 pub use reservation::{ClientTxn, ReservedBatch};
 pub use role::ShardPhase;
 pub(super) use role::{DataShard, ShardRole};
-pub(super) use seeds::SeedRound;
 pub use seeds::ShardSeeds;
+pub(super) use seeds::{FIRST_POSITION, SeedRound};
 pub use slots::{SHARDS_MAX, ShardSet, SlotMap, owner_of, slot_of, slots_of};
 
 use super::Outcome;

@@ -14,7 +14,8 @@ use crate::{
     env::{Disk, task::yield_now},
     kv::{mvcc, write_batch::put_received},
     lsm::{self, Db},
-    raft::{Base, Membership},
+    raft::{Base, Membership, Raft},
+    since,
     snapshot::stream::{Item, StreamReader},
     state::{State, metadata::bad_metadata},
     storage::{
@@ -28,7 +29,7 @@ use crate::{
 const PIECE_BYTES: usize = 64 << 10;
 
 /// The position of a shard's first state. No log contains it, so a replica without it asks for a snapshot.
-const FIRST_POSITION: LogPosition = LogPosition { term: 1, index: 1 };
+pub(crate) const FIRST_POSITION: LogPosition = LogPosition { term: 1, index: 1 };
 
 /// The engines of data shards while they are being filled. Their files are no state machine before [`Self::finish`].
 pub struct ShardSeeds {
@@ -178,24 +179,25 @@ impl ShardSeeds {
     pub async fn finish(&self, seed: Bytes) -> Result<Base, MachineError> {
         let whole = State::decode(seed).map_err(bad_metadata)?;
         let membership = Membership::of_voters(whole.membership.voters.clone());
-        self.finish_as(&whole, |_| membership.clone()).await?;
-        Ok(Base {
-            at: FIRST_POSITION,
-            membership,
-        })
+        let at = whole.position_of_split();
+        self.finish_as(&whole, at, |_| membership.clone()).await?;
+        Ok(Base { at, membership })
     }
 
-    /// Makes each engine the state machine of its part of a state, with these members, durably. Returns the bases of their logs.
+    /// Makes each engine the state machine of its part of a state, at this position and with these members, durably. Returns the
+    /// bases of their logs.
     pub(crate) async fn finish_as(
         &self,
         whole: &State,
+        at: LogPosition,
         members: impl Fn(ShardId) -> Membership,
     ) -> Result<Vec<(ShardId, Base)>, MachineError> {
         let mut bases = Vec::new();
         for (shard, db) in &self.engines {
-            let state = whole.of_shard(*shard, &self.map, members(*shard));
+            let mut state = whole.of_shard(*shard, &self.map, members(*shard));
+            state.applied = at;
             db.freeze(state.encode()).await?;
-            let (at, membership) = (state.applied, state.membership);
+            let membership = state.membership;
             bases.push((*shard, Base { at, membership }));
         }
         for db in self.engines.values() {
@@ -213,6 +215,18 @@ impl ShardSeeds {
 }
 
 impl State {
+    /// Returns the position at which the shards begin that this state is split into. A majority that has lost the split makes it
+    /// again, with other keys and in another term. That term keeps the new shards from continuing the logs of the lost ones.
+    fn position_of_split(&self) -> LogPosition {
+        if self.version < since::SPLIT_TERMS {
+            return FIRST_POSITION;
+        }
+        LogPosition {
+            term: Raft::within_epoch(self.applied.term).max(FIRST_POSITION.term),
+            ..FIRST_POSITION
+        }
+    }
+
     /// Returns the first state of a shard that this state is split into.
     pub(super) fn of_shard(&self, shard: ShardId, map: &SlotMap, membership: Membership) -> State {
         let sessions_max = Bounds::new().of_shard(map.shards()).sessions_max;

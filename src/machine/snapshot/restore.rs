@@ -31,7 +31,7 @@ use crate::{
     },
     lsm::ValuePart,
     raft::{Base, Entry, Membership},
-    sharding::{SeedRound, ShardRole, unpack},
+    sharding::{FIRST_POSITION, SeedRound, ShardRole, unpack},
     since,
     types::{LogPosition, NodeId, Revision, ShardId},
 };
@@ -300,7 +300,7 @@ impl RestoredState {
         if let Some((seeds, _)) = self.shards {
             let placement = ShardPlacement::founding(seeds.shards(), revision, membership.clone());
             let members = |shard| placement.shard(shard).report.membership.clone();
-            shards = seeds.finish_as(state, members).await?;
+            shards = seeds.finish_as(state, FIRST_POSITION, members).await?;
             seeds.close().await;
             state.role = ShardRole::founding(placement, revision, state.version);
             state.take_role();
