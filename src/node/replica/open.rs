@@ -223,13 +223,15 @@ fn assemble(
     let incarnation = rng.fork("incarnation").next_u64();
     let forwards = Forwards::new(incarnation);
     let (since, members) = last_members(&restored.entries).unwrap_or_default();
-    let mut raft = Raft::recalling(
-        raft_config(config),
-        restored,
-        recalled,
-        rng.fork("raft"),
-        clock.now_us(),
-    );
+    // A replica keeps the lease promises that it may have given before it began. For a new shard only an earlier process can have.
+    let is_new = !recalled.is_reopened && restored.hard_state.term <= restored.base.at.term;
+    let began_us = if is_new && shard != SYSTEM {
+        node.started_us
+    } else {
+        clock.now_us()
+    };
+    let raft_rng = rng.fork("raft");
+    let mut raft = Raft::recalling(raft_config(config), restored, recalled, raft_rng, began_us);
     raft.set_wall_ms(clock.wall_ms());
     raft.limit_reads(rare::bound("the reads that wait", READS_MAX, 2));
     // A holder of a more recent log is asked at every heartbeat, and must not expire in between.

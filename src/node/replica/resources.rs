@@ -47,6 +47,8 @@ pub(crate) struct NodeResources {
     pub snapshot_pace: ScanPace,
     /// The pace of all verifications.
     pub verification_pace: ScanPace,
+    /// The time at which the node started, in microseconds.
+    pub started_us: u64,
     /// The number of replicas that this process has started, beside its first one.
     pub starts: AtomicU64,
     /// The replica of the system group.
@@ -80,6 +82,7 @@ impl NodeResources {
             machines: MachineResources::default(),
             inbox_bytes: InboxBytes::default(),
             answers: SentAnswers::default(),
+            started_us: environment.clock.now_us(),
             starts: AtomicU64::new(0),
             system: SystemLink(watch::Sender::new(None)),
         }

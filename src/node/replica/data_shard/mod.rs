@@ -1,9 +1,10 @@
 //! The duties of a data shard's leader: it gets revisions for its requests (`sequencer`), brings its members to its place
-//! (`members`), reports its progress to the system group, and hands over to the leader that the place names.
+//! (`members`), reports its progress to the system group, and hands over to the leader that the place names (`leadership`).
 //!
 //! All of this goes through the replica of the system group on the same node, and acts on its applied state. So a leader whose node
 //! is cut off from the system group, or does not apply its entries, hands the shard to another voter (`system_watch`).
 
+mod leadership;
 mod members;
 mod order_check;
 mod sequencer;
@@ -14,11 +15,11 @@ use std::sync::{Arc, atomic::Ordering::Relaxed};
 use bytes::Bytes;
 
 use self::{
+    leadership::{Balancing, FirstElection, can_lead},
     sequencer::Sequencer,
     system_watch::{SystemSigns, SystemWatch},
 };
 use super::{
-    backoff::Backoff,
     group::RaftGroup,
     handle::{Shard, SystemLink},
     inputs::LocalRequest,
@@ -31,16 +32,13 @@ use crate::{
         task::{oneshot, watch},
     },
     machine::{Reader, ShardCommand, ShardOrder, ShardPlace, ShardReport},
-    raft::{Membership, MembershipChange, PeerState, ReplicaStatus},
+    raft::{Membership, MembershipChange},
     rpc::{LeaderRequest, LeaderResult},
-    types::{NodeId, Term},
+    types::Term,
 };
 
 /// The number of election timeouts for which a leader waits for the system group at first.
 const SYSTEM_TIMEOUTS: u32 = 4;
-
-/// The number of election timeouts before the first attempt to hand a shard to its preferred leader, which may give it back.
-const BALANCE_TIMEOUTS: usize = 40;
 
 /// The state of these duties in one replica.
 pub(super) struct DataDuties {
@@ -56,11 +54,9 @@ pub(super) struct DataDuties {
     report: Option<(oneshot::Receiver<LeaderResult>, u32)>,
     /// The number of ticks for which this replica has led.
     led_ticks: u32,
-    /// The number of those since its last attempt to hand over for balance.
-    balance_ticks: u32,
     system_watch: SystemWatch,
-    /// The receiver of its attempts to hand over for balance, and the growth of the time between them.
-    handovers: (NodeId, Backoff),
+    first_election: FirstElection,
+    balancing: Balancing,
     /// The last term in which it has tried to hand over because it is to leave the shard.
     yielded: Term,
 }
@@ -92,9 +88,9 @@ impl DataDuties {
             roster,
             report: None,
             led_ticks: 0,
-            balance_ticks: 0,
             system_watch: SystemWatch::default(),
-            handovers: (NodeId(0), Backoff::default()),
+            first_election: FirstElection::default(),
+            balancing: Balancing::default(),
             yielded: 0,
         }
     }
@@ -124,7 +120,9 @@ impl DataDuties {
         if group.raft.commit() == 0 {
             self.follow_epoch(group);
         }
-        let patience_ticks = self.system_watch.patience_ticks(patience_ticks(group));
+        let patience_ticks = self
+            .system_watch
+            .patience_ticks(least_patience_ticks(group));
         self.sequencer.advance(group, proposer, patience_ticks);
     }
 
@@ -146,16 +144,16 @@ impl DataDuties {
     /// Performs the duties that are due, if this replica leads a part of the keyspace.
     pub fn tick(&mut self, group: &mut RaftGroup) {
         self.follow_epoch(group);
+        self.first_election.tick(group, &self.system.reader);
+        self.balancing.count(group);
         let signs = self.system_signs(group);
-        let gives_up = (self.system_watch).tick(signs, self.led_ticks, patience_ticks(group));
+        let gives_up = (self.system_watch).tick(signs, self.led_ticks, least_patience_ticks(group));
         let Some(proposed) = self.sequencer.proposed() else {
             self.report = None;
             self.led_ticks = 0;
-            self.balance_ticks = 0;
             return;
         };
         self.led_ticks = self.led_ticks.saturating_add(1);
-        self.balance_ticks = self.balance_ticks.saturating_add(1);
         if gives_up {
             rare::probe("a leader gave its shard up, for lack of the system group");
             let is_new = !group.raft.is_transferring_leadership();
@@ -175,7 +173,11 @@ impl DataDuties {
                 is_current.then(|| placed.place.clone())
             });
         match place.flatten() {
-            Some(place) if has_only(group.raft.membership(), &place) => self.balance(group, &place),
+            Some(place) if has_only(group.raft.membership(), &place) => {
+                if !self.system_watch.is_slow() {
+                    self.balancing.hand_over(group, place.leader);
+                }
+            }
             Some(place) => self.change_members(group, &place),
             None => {}
         }
@@ -246,31 +248,14 @@ impl DataDuties {
             let command = ShardCommand::Report(shard, report);
             let (request, result) = system_request(group, &command);
             if self.system.requests.try_send(request).is_ok() {
-                self.report = Some((result, patience_ticks(group)));
+                self.report = Some((result, least_patience_ticks(group)));
             }
-        }
-    }
-
-    /// Hands the shard to the leader of its place now and then, if that can lead and an election is cheap.
-    fn balance(&mut self, group: &mut RaftGroup, place: &ShardPlace) {
-        if self.handovers.0 != place.leader {
-            self.handovers = (place.leader, Backoff::default());
-        }
-        let timeouts = rare::bound("the time between moves of a leader", BALANCE_TIMEOUTS, 4);
-        let least_ticks = timeouts as u32 * group.limits.election_ticks;
-        if self.balance_ticks < self.handovers.1.ticks(least_ticks) || self.system_watch.is_slow() {
-            return;
-        }
-        self.balance_ticks = 0;
-        if can_lead(group, &group.raft.status(), place.leader) {
-            self.handovers.1.grow();
-            let _ = group.raft.transfer_leadership(Some(place.leader));
         }
     }
 }
 
 /// Returns the number of ticks for which a leader waits for the system group at first.
-fn patience_ticks(group: &RaftGroup) -> u32 {
+fn least_patience_ticks(group: &RaftGroup) -> u32 {
     SYSTEM_TIMEOUTS * group.limits.election_ticks
 }
 
@@ -283,13 +268,4 @@ fn is_of_epoch(group: &RaftGroup, order: &ShardOrder) -> bool {
 /// Returns true if a group has the nodes of a place as voters, and no other members.
 fn has_only(membership: &Membership, place: &ShardPlace) -> bool {
     membership.voters == place.nodes && membership.learners.is_empty()
-}
-
-/// Returns true if a node is another voter that is up to date, and has no lower priority.
-fn can_lead(group: &RaftGroup, status: &ReplicaStatus, id: NodeId) -> bool {
-    let is_ready = status.progress.get(&id).is_some_and(|peer| {
-        let is_near = peer.matched + group.limits.log_entries_kept >= status.commit;
-        peer.active && peer.state == PeerState::Replicate && is_near
-    });
-    is_ready && group.raft.membership().voters.contains(&id) && group.raft.may_yield_to(id)
 }
