@@ -26,9 +26,9 @@ pub enum LogStoreError {
         what: &'static str,
     },
     /// The log lost entries while the node was running. They are restored after a restart.
-    #[error("the log of {shard} was damaged while the node was running: restart it")]
+    #[error("the log was damaged while the node was running: restart it")]
     Damaged {
-        /// The shard.
+        /// The system group, which stands for all shards, since they share the files.
         shard: ShardId,
     },
     /// The log is corrupt, and the lost records cannot be restored from other replicas.
