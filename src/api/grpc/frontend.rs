@@ -78,16 +78,18 @@ impl Frontend {
             gateway,
             auth,
             offload: Offload::new(timeout),
-            progress_interval: rare::interval(
-                "progress",
-                PROGRESS_INTERVAL,
-                Duration::from_millis(20),
-            ),
+            progress_interval: Frontend::default_progress_interval(),
             answers_as_etcd: false,
             cluster,
             node,
             timeout,
         }
+    }
+
+    /// Returns the interval of progress notifications that applies without a setting.
+    #[doc(hidden)]
+    pub fn default_progress_interval() -> Duration {
+        rare::interval("progress", PROGRESS_INTERVAL, Duration::from_millis(20))
     }
 
     /// Sets the interval of progress notifications; `None` for the default.

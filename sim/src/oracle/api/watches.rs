@@ -10,7 +10,7 @@ use std::{
 
 use bytes::Bytes;
 use sisyphus::{
-    env::rare,
+    api::grpc::Frontend,
     machine::{Access, AuthError, KeyRange, RangeEnd},
     rpc::{
         etcd::TOO_MANY_REQUESTS,
@@ -46,15 +46,6 @@ pub(super) struct WatchStream {
     next_id: i64,
     /// True if a watch has begun in the future, or may have got beyond the others. Then a request for progress may remain unanswered.
     was_ahead: bool,
-}
-
-/// Returns the interval of periodic notifications in this run.
-fn progress_interval() -> Duration {
-    rare::interval(
-        "progress",
-        Duration::from_secs(10),
-        Duration::from_millis(20),
-    )
 }
 
 fn ensure(holds: bool, what: impl FnOnce() -> String) -> Result<(), String> {
@@ -381,14 +372,14 @@ impl WatchStream {
     }
 
     /// Counts a silence that began at a revision, and describes a periodic notification that is overdue. An event cancels the one at the
-    /// end of its interval, so two intervals may pass.
+    /// end of its interval, so two intervals may pass, and a third one allows for the steps in which silence is counted.
     pub fn count_silence(&mut self, revision: Revision, silence: Duration) -> Option<String> {
         let mut watches = self.watches.iter_mut();
         watches.find_map(|(id, watch)| {
             if watch.request.progress_notify && watch.next <= revision + 1 {
                 watch.silence += silence;
             }
-            (watch.silence > 3 * progress_interval())
+            (watch.silence > 3 * Frontend::default_progress_interval())
                 .then(|| format!("the periodic progress of watch {id}"))
         })
     }
