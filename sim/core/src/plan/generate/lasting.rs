@@ -6,7 +6,8 @@ use super::{Feature, effects::full_disk};
 use crate::{
     draw::log_uniform,
     plan::{
-        Cut, Direction, DiskModel, Fault, FaultKind, FaultTarget, LinkModel, Plan, Trigger, Until,
+        Cut, Deployment, Direction, DiskModel, Fault, FaultKind, FaultTarget, LinkModel, Plan,
+        Trigger, Until,
     },
 };
 
@@ -15,6 +16,9 @@ const LASTING: f64 = 0.3;
 
 /// The share of those with shards in which the disk of a leader hangs while its group has nothing to write.
 const IDLE_HANG: f64 = 0.2;
+
+/// The share of runs with each of two faults that need a certain state of the other nodes.
+const STAGED: f64 = 0.025;
 
 /// The number of requests in a row for which a cluster with a slow node gets more time.
 const SLOW_REQUESTS: u64 = 10;
@@ -36,6 +40,12 @@ pub(super) fn add_faults(plan: &mut Plan, rng: &mut Rng) {
     }
     if rng.chance(LASTING) {
         add_fault(plan, rng);
+    } else if plan.deployment == Deployment::Listed && rng.chance(2.0 * STAGED / (1.0 - LASTING)) {
+        if rng.chance(0.5) {
+            strand_last_entries(plan, rng);
+        } else {
+            narrow_leader_beside_lagger(plan, rng);
+        }
     }
     if plan.shards > 1 && rng.chance(IDLE_HANG) {
         let what = FaultKind::Stuck {
@@ -48,6 +58,47 @@ pub(super) fn add_faults(plan: &mut Plan, rng: &mut Rng) {
         });
         plan.liveness_ms += HANG_TIMEOUTS * plan.election_ms();
     }
+}
+
+/// Has a leader store entries while all others are down. Its disk then takes no more, so it cannot win their election.
+fn strand_last_entries(plan: &mut Plan, rng: &mut Rng) {
+    let holder = NodeId(rng.between(1, plan.nodes));
+    let who = FaultTarget::Nodes(vec![holder]);
+    let others = FaultTarget::Nodes(plan.node_ids().filter(|it| *it != holder).collect());
+    let election_ms = plan.election_ms();
+    let down_ms = plan.safety_ms.saturating_sub(election_ms + 1);
+    let at = |ms| Trigger::At { ms };
+    let lead = FaultKind::Lead { who: who.clone() };
+    plan.add_fault(at(down_ms.saturating_sub(election_ms)), lead, Until::Healed);
+    plan.add_fault(at(down_ms), FaultKind::Crash { who: others }, Until::Healed);
+    let what = if rng.chance(0.5) {
+        full_disk(who, 1)
+    } else {
+        let syncs_only = rng.chance(0.5);
+        FaultKind::Stuck { who, syncs_only }
+    };
+    plan.add_fault(at(down_ms + election_ms / 2), what, Until::Never);
+    plan.liveness_ms += HANG_TIMEOUTS * election_ms;
+}
+
+/// Lets the links of the leader lose large frames just when a follower returns. Short entries are still committed.
+fn narrow_leader_beside_lagger(plan: &mut Plan, rng: &mut Rng) {
+    if plan.previous_version {
+        return;
+    }
+    let who = FaultTarget::Nodes(vec![NodeId(rng.between(1, plan.nodes))]);
+    let ms = rng.between(plan.safety_ms / 2, plan.safety_ms);
+    plan.add_fault(Trigger::At { ms }, FaultKind::Crash { who }, Until::Healed);
+    let what = FaultKind::Links {
+        who: FaultTarget::Leader,
+        link: LinkModel {
+            frame_bytes_max: Some(log_uniform(rng, 400, 1_400) as usize),
+            ..plan.link
+        },
+        way: Direction::Both,
+    };
+    plan.add_fault(Trigger::Healing, what, Until::Never);
+    plan.liveness_ms += LINK_CHECK_TIMEOUTS * plan.election_ms();
 }
 
 /// Adds one that begins among the other faults.

@@ -10,9 +10,9 @@
 //!   [`api`]: the clients of the whole API; [`shards`]: the split and the placement; [`disasters`]: backups, restores and the loss of the cluster;
 //!   [`one_node`]: faults of one node's data and identity; [`quiet_phase`]: outages, idle hours and finales; [`lasting`], [`outages`]: faults that never end;
 //!   [`deployments`], [`stateful_sets`]: the way of deployment, and its operator; [`features`]: switches;
-//!   [`shapes`]: learners and the previous version; [`aimed_crashes`]: crashes during a split or a repair.
+//!   [`shapes`]: learners and the previous version; [`aimed`]: faults at the steps of a procedure.
 
-mod aimed_crashes;
+mod aimed;
 mod api;
 mod deployments;
 mod disasters;
@@ -257,7 +257,7 @@ pub(super) fn plan(seed: u64) -> Plan {
     api::add_alarm(&mut plan, &mut part(94));
     let outage = quiet_phase::choose(&mut plan, &mut part(93));
     shapes::add_learner(&mut plan, &mut part(99));
-    aimed_crashes::add(&mut plan, &mut part(100));
+    aimed::add(&mut plan, &mut part(100));
     lasting::add_faults(&mut plan, &mut part(97));
     let is_temporary = |fault: &Fault| fault.when.is_late() || is_temporary(&fault.what);
     plan.late_founder = nodes >= 3
