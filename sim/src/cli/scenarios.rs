@@ -1,6 +1,6 @@
 //! The scenarios by which `cargo sim run` selects seeds.
 
-use crate::plan::{Deployment, FaultKind, Plan, Trigger, Until};
+use crate::plan::{Deployment, FaultKind, FaultTarget, Plan, Trigger, Until};
 
 /// A part that only some seeds have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -65,7 +65,10 @@ impl Scenario {
                 (plan.faults.iter()).any(|it| it.until == Until::Never && !it.when.is_late())
             }
             Scenario::SlowDisks => plan.faults.iter().any(|it| {
-                it.when == Trigger::Settled && matches!(it.what, FaultKind::Disks { .. })
+                let is_everywhere = it.what.who() == Some(&FaultTarget::All);
+                it.when == Trigger::Settled
+                    && is_everywhere
+                    && matches!(it.what, FaultKind::Disks { .. })
             }),
             Scenario::OneNode => plan.has_fault(|what| {
                 use FaultKind::*;

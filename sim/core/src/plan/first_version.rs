@@ -36,7 +36,7 @@ pub(super) fn convert(json: &str) -> Option<Result<Plan, String>> {
         if let Some(what) = finale {
             plan.add_fault(Trigger::Audited, what, Until::Never);
         }
-        plan.check().map(|()| plan)
+        Ok(plan)
     };
     Some(read())
 }

@@ -2,8 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::CLIENTS_MAX;
-
 /// The speed of a disk. Madsim's timers have a resolution of one millisecond; a shorter wait is a yield.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -201,12 +199,6 @@ impl Workload {
 
     /// Checks that clients can run the workload. Errors: the field and its bounds.
     pub(super) fn check(&self) -> Result<(), String> {
-        let clients = self.clients;
-        if clients > CLIENTS_MAX {
-            return Err(format!(
-                "`clients` is {clients}: it must be at most {CLIENTS_MAX}"
-            ));
-        }
         let parts = [
             self.scans,
             self.appends,
