@@ -1,6 +1,6 @@
 //! Logins, directly after they became required, and while one node may not know that yet.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use bytes::Bytes;
 use sisyphus::{
@@ -103,8 +103,33 @@ impl StringClient {
         self.check_neighbours().await
     }
 
-    /// Checks that users who write at one node at the same time keep their own permissions.
+    /// Checks that users who write at one node at the same time keep their own permissions, and that each is served in the end.
     async fn check_neighbours(&mut self) -> OracleResult {
+        let deadline = self.world.deadline();
+        let mut unserved = BTreeSet::from(NEIGHBOURS);
+        loop {
+            for ((user, key), replies) in NEIGHBOURS.into_iter().zip(self.write_as_all().await) {
+                if replies.is_empty() || replies.iter().any(is_unserved) {
+                    continue;
+                }
+                if replies.iter().any(|it| shown(it) != "OK") {
+                    let replies = RedisReply::Array(replies);
+                    let what =
+                        format!("beside other users, {user} logs in and sets {key} with {replies}");
+                    return Err(Violation::new("PERM", what));
+                }
+                unserved.remove(&(user, key));
+            }
+            let Some((user, key)) = unserved.first() else {
+                return Ok(());
+            };
+            let what = format!("beside other users, {user} cannot log in and set {key}");
+            self.world.pause_owed(deadline, what).await?;
+        }
+    }
+
+    /// Lets all [`NEIGHBOURS`] log in and write at one node, and returns the replies to each.
+    async fn write_as_all(&mut self) -> Vec<Vec<RedisReply>> {
         let write = |mut session: RedisSession, user: &str, key: &str| {
             let commands = [format!("AUTH|{user}|sesame"), format!("SET|{key}|1")];
             tokio::spawn(async move { session.send(&commands).await })
@@ -116,15 +141,7 @@ impl StringClient {
             }
             replies
         });
-        for ((user, key), replies) in NEIGHBOURS.iter().zip(written.await.unwrap_or_default()) {
-            if !replies.iter().any(is_unserved) && replies.iter().any(|it| shown(it) != "OK") {
-                let replies = RedisReply::Array(replies);
-                let what =
-                    format!("beside other users, {user} logs in and sets {key} with {replies}");
-                return Err(Violation::new("PERM", what));
-            }
-        }
-        Ok(())
+        written.await.unwrap_or_default()
     }
 
     /// Cuts any node off from the system group for a moment.

@@ -3,19 +3,24 @@
 use super::{StringClient, client::exceeds_bound, errands::RedisErrand};
 use crate::oracle::OracleResult;
 
-/// Commands of every kind. A listing comes twice, because those of more than one page take turns.
-const EVERY_KIND: RedisErrand = &[
-    ("MSET|@a|1|@b|2", "OK"),
-    ("SET|@c|3|EX|9000", "OK"),
-    ("WATCH|@a;MULTI;SET|@a|1;EXEC", "[OK]"),
-    ("EVAL|return redis.call('get', KEYS[1])|1|@a", "1"),
-    ("KEYS|@*;KEYS|@*", "[@a @b @c]"),
-    ("RANDOMKEY", "?"),
-    ("DBSIZE", "?"),
-    ("DEL|@a|@b|@c", "3"),
+/// Commands of every kind. Each has an errand of its own, so that one which exceeds a small bound does not excuse the others. A
+/// listing comes twice, because those of more than one page take turns.
+const OWED: [RedisErrand; 9] = [
+    &[("MSET|@a|1|@b|2", "OK"), ("DEL|@a|@b", "2")],
+    &[("SET|@a|1|EX|9000", "OK"), ("DEL|@a", "1")],
+    &[("WATCH|@a;MULTI;SET|@a|1;EXEC", "[OK]")],
+    &[("SET|@a|1;EVAL|return redis.call('get', KEYS[1])|1|@a", "1")],
+    &[("SET|@a|1;SET|@b|2;KEYS|@*;KEYS|@*", "[@a @b]")],
+    &[("SET|@a|1;RANDOMKEY", "?")],
+    &[("DBSIZE", "?")],
+    &[
+        ("SET|@a|1;SET|@b|2;SET|@c|3", "OK"),
+        ("SLOWSCAN|@*", "[@a @b @c]"),
+    ],
+    DATABASES,
 ];
 
-/// A database is counted and flushed apart from the others, and a scan outlasts a compaction.
+/// A database is counted and flushed apart from the others.
 const DATABASES: RedisErrand = &[
     ("SET|@a|0", "OK"),
     ("SELECT|9;MSET|@a|1|@b|2", "OK"),
@@ -25,15 +30,15 @@ const DATABASES: RedisErrand = &[
     ("SELECT|9;DBSIZE", "0"),
     ("SELECT|10;GET|@a", "0"),
     ("GET|@a", "0"),
-    ("MSET|@b|2|@c|3", "OK"),
-    ("SLOWSCAN|@*", "[@a @b @c]"),
 ];
 
 impl StringClient {
     /// Checks that these errands are served.
     pub(super) async fn check_service(&mut self) -> OracleResult {
-        self.owe(EVERY_KIND, "%owed-").await?;
-        self.owe(DATABASES, "%apart-").await
+        for (number, errand) in OWED.into_iter().enumerate() {
+            self.owe(errand, &format!("%owed{number}-")).await?;
+        }
+        Ok(())
     }
 
     /// Repeats an errand from its start until all steps are served, or one exceeds a bound that the run has drawn small.
