@@ -78,7 +78,7 @@ impl RequestSender {
             true => ClientConnection::direct(world, node, self.timeout, trip),
             false => ClientConnection::grpc(world.address(node)),
         };
-        let is_owed = world.owes_service(self.timeout.as_millis() as u64);
+        let owed = world.owe_service(self.timeout.as_millis() as u64);
         let result = match request {
             ClientRequest::Read {
                 query,
@@ -95,8 +95,8 @@ impl RequestSender {
         };
         result
             .inspect_err(|status| {
-                if is_owed {
-                    world.service_failed(node, request, status);
+                if let Some(owed) = owed {
+                    world.service_failed(owed, node, request, status);
                 }
             })
             .map_err(classify)

@@ -9,14 +9,14 @@ use sisyphus::{
     node::{Node, Status},
     types::{NodeId, Revision, ShardId, key_after},
 };
-use sisyphus_checker::history::History;
 use tokio::time::sleep;
 
-use super::liveness::replicas;
+use super::Judge;
+use crate::world::replicas;
 use crate::{
     draw::{Stream, draw},
-    oracle::{OracleResult, Violation, ablation::counted},
-    world::{POLL, World, inspections::unreadable},
+    oracle::{OracleResult, Violation},
+    world::{POLL, inspections::unreadable},
 };
 
 /// The past revisions at which stores are read.
@@ -25,15 +25,7 @@ const PAST: Stream = Stream::new("look");
 /// The number of past revisions at which each store is read.
 const PAST_REVISIONS: u64 = 2;
 
-impl World {
-    /// Checks the complete history of the clients; `last` is the result of the final reads.
-    pub(crate) fn check_history(&self, last: &BTreeMap<Bytes, Option<Revision>>) -> OracleResult {
-        counted(self.ask_oracles(|oracles| oracles.check_rejected()))?;
-        let history = History::pair(self.client_events());
-        let history = history.map_err(|error| Violation::new("LIN", error.to_string()))?;
-        self.ask_oracles(|oracles| oracles.check_history(&history, last))
-    }
-
+impl Judge {
     /// Checks that the replicas of each group agree on the membership. They must have applied the same entries.
     pub(super) fn check_members(&self, statuses: &[Status]) -> OracleResult {
         let mut groups = BTreeMap::<ShardId, Vec<_>>::new();
@@ -41,16 +33,20 @@ impl World {
             let rosters = groups.entry(replica.shard).or_default();
             rosters.push((node, replica.roster.clone()));
         }
-        let check = |rosters: &Vec<_>| self.ask_oracles(|oracles| oracles.check_members(rosters));
+        let check = |rosters: &Vec<_>| {
+            self.world
+                .ask_oracles(|oracles| oracles.check_members(rosters))
+        };
         groups.values().try_for_each(check)
     }
 
     /// Compares every store with the applied commands, then stops the nodes and verifies their files.
     pub(super) async fn audit(&self) -> OracleResult {
-        let nodes = self.node_ids();
-        let agreed = self.ask_oracles(|oracles| oracles.revision_applied());
+        let world = &self.world;
+        let nodes = world.node_ids();
+        let agreed = world.ask_oracles(|oracles| oracles.revision_applied());
         for node in &nodes {
-            while let Some(server) = self.server(*node) {
+            while let Some(server) = world.server(*node) {
                 // A node that has found its state damaged starts again, and the reads of its former process never return.
                 tokio::select! {
                     biased;
@@ -58,21 +54,22 @@ impl World {
                         verdict?;
                         break;
                     }
-                    () = self.process_ended(*node) => self.await_agreement(self.deadline()).await?,
+                    () = self.process_ended(*node) => self.await_agreement(world.deadline()).await?,
                 }
             }
         }
-        let sound = nodes.into_iter().filter(|node| self.is_sound(*node));
+        let sound = nodes.into_iter().filter(|node| world.is_sound(*node));
         for node in sound.collect::<Vec<_>>() {
-            self.stop_and_verify(node).await?;
+            world.inspector.stop_and_verify(node).await?;
         }
         Ok(())
     }
 
     /// Waits until the running process of `node` has ended.
     async fn process_ended(&self, node: NodeId) {
-        let incarnation = self.incarnation(node);
-        while self.is_alive(node, incarnation) {
+        let world = &self.world;
+        let incarnation = world.incarnation(node);
+        while world.is_alive(node, incarnation) {
             sleep(POLL).await;
         }
     }
@@ -80,10 +77,11 @@ impl World {
     /// Compares the store of `node` with the applied commands, at the latest revision and at past ones. A
     /// damaged store may refuse to answer, but it must not answer wrongly. All nodes have had the revision `agreed`.
     async fn audit_store(&self, node: NodeId, server: &Node, agreed: Revision) -> OracleResult {
+        let world = &self.world;
         let reader = server
             .stale(SHARD)
             .map_err(|error| unreadable(node, &error))?;
-        let mut rng = draw(self.plan.seed, PAST.of(node), 0);
+        let mut rng = draw(world.plan.seed, PAST.of(node), 0);
         let past = (0..PAST_REVISIONS).map(|_| rng.between(reader.compacted(), reader.revision()));
         for at in [0].into_iter().chain(past) {
             let query = everything(at);
@@ -91,7 +89,7 @@ impl World {
                 Ok(answer) => answer,
                 // Compacted since the revision was chosen.
                 Err(_) if at != 0 && at < reader.compacted() => continue,
-                Err(QueryError::Machine(error)) if self.may_be_unreadable(node, &error) => {
+                Err(QueryError::Machine(error)) if world.may_be_unreadable(node, &error) => {
                     return Ok(());
                 }
                 Err(error) => return Err(unreadable(node, &error)),
@@ -102,8 +100,8 @@ impl World {
                 );
                 return Err(Violation::new("AUD", what));
             }
-            self.await_oracles().await;
-            self.ask_oracles(|oracles| oracles.check_store(node, &query, revision, &page))?;
+            world.await_oracles().await;
+            world.ask_oracles(|oracles| oracles.check_store(node, &query, revision, &page))?;
         }
         Ok(())
     }

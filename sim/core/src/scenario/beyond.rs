@@ -6,7 +6,6 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     iter::once,
-    sync::Arc,
 };
 
 use sisyphus::{
@@ -19,75 +18,81 @@ use sisyphus::{
 };
 use sisyphus_checker::history::Call;
 
-use super::{health::LAG_PATIENCE_US, liveness::replicas};
-use crate::{client::key, oracle::OracleResult, world::World};
+use super::Judge;
+use super::health::LAG_PATIENCE_US;
+use crate::world::replicas;
+use crate::{client::key, oracle::OracleResult};
 
-impl World {
+impl Judge {
     /// Runs these checks.
-    pub(super) async fn check_beyond(self: &Arc<Self>) -> OracleResult {
-        self.violation().map_or(Ok(()), Err)?;
-        let is_whole = !self.is_beyond();
+    pub(super) async fn check_beyond(&self) -> OracleResult {
+        let world = &self.world;
+        world.violation().map_or(Ok(()), Err)?;
+        let is_whole = !world.is_beyond();
         if is_whole {
-            self.check(|oracles| oracles.abandon_revisions());
-            self.check_history(&BTreeMap::new())?;
-            self.saw("a majority was lost for good");
-            self.exceed_budget();
+            world.check(|oracles| oracles.abandon_revisions());
+            world.check_history(&BTreeMap::new())?;
+            world.saw("a majority was lost for good");
+            world.exceed_budget();
         }
-        for slot in self.slots() {
-            let attempt = || self.write_or_explain(self.node_in_slot(slot), is_whole);
-            self.retry(self.deadline() + LAG_PATIENCE_US, attempt)
+        for slot in world.slots() {
+            let attempt = || self.write_or_explain(world.node_in_slot(slot), is_whole);
+            world
+                .retry(world.deadline() + LAG_PATIENCE_US, attempt)
                 .await?;
         }
         let leaders = || {
-            let servers = self
+            let servers = world
                 .servers()
                 .filter(|it| self.owes_writes(it.id(), is_whole));
             servers
                 .filter(|it| it.leader(SHARD) == Some(it.id()))
                 .count()
         };
-        self.await_owed(self.deadline(), "two nodes keep leading", || leaders() <= 1)
+        world
+            .await_owed(world.deadline(), "two nodes keep leading", || {
+                leaders() <= 1
+            })
             .await?;
         self.await_evidence().await?;
-        for number in 0..self.plan.workload.keys {
-            for slot in self.slots() {
+        for number in 0..world.plan.workload.keys {
+            for slot in world.slots() {
                 let call = Call::Get { key: key(number) };
                 // A missing reply is not a wrong one.
-                let _ = self.send_last(self.node_in_slot(slot), &call).await;
+                let _ = self.send_last(world.node_in_slot(slot), &call).await;
             }
         }
-        let events = self.recorder.events();
-        let rolled_back_us = self.only_rollback_us();
-        self.ask_oracles(|oracles| oracles.check_values(&events, rolled_back_us))
+        let events = world.recorder.events();
+        let rolled_back_us = world.nemesis.only_rollback_us();
+        world.ask_oracles(|oracles| oracles.check_values(&events, rolled_back_us))
     }
 
     /// Waits until the first node of a grown cluster has kept its history as evidence, if it has led alone on an earlier copy.
     async fn await_evidence(&self) -> OracleResult {
-        let usurper = self.group(SHARD, |group| group.usurper);
+        let world = &self.world;
+        let usurper = world.group(SHARD, |group| group.usurper);
         let is_only_fault =
-            |node: &NodeId| self.impaired() == [*node].into() && self.is_sound(*node);
+            |node: &NodeId| world.impaired() == [*node].into() && world.is_sound(*node);
         let Some(node) = usurper.filter(is_only_fault) else {
             return Ok(());
         };
         let has_evidence = || {
-            self.drive(node)
+            world
+                .drive(node)
                 .paths()
                 .iter()
                 .any(|it| it.starts_with("evidence"))
         };
         let complaint =
             format!("{node} has led alone beside the cluster, and keeps no evidence of its writes");
-        self.await_owed(self.deadline(), complaint, has_evidence)
+        world
+            .await_owed(world.deadline(), complaint, has_evidence)
             .await
     }
 
     /// Writes to all shards through `node`. If that fails, an operator follows its health report. Errors: it owes the write, or a
     /// critical report.
-    async fn write_or_explain(
-        self: &Arc<Self>,
-        node: NodeId,
-        is_whole: bool,
-    ) -> Result<(), String> {
+    async fn write_or_explain(&self, node: NodeId, is_whole: bool) -> Result<(), String> {
         let mut error = None;
         for shard in self.final_map().all().iter() {
             let put = Txn::of(Op::put(self.key_in(shard), "beyond".into()));
@@ -119,23 +124,24 @@ impl World {
 
     /// Runs the commands that the findings of `node` name.
     async fn follow(&self, node: NodeId, report: &HealthReport) {
+        let world = &self.world;
         for finding in &report.findings {
             let shard = finding.shard.map_or(SHARD, ShardId);
             match finding.kind {
-                FindingKind::Disputed => drop(self.keep_replica(node, shard).await),
+                FindingKind::Disputed => drop(world.falsifier.keep_replica(node, shard).await),
                 FindingKind::NoLeader if shard != SHARD && !self.keeps_majority(shard) => {
                     let recover = move |gateway: Gateway, context| async move {
                         gateway.recover_shard(shard, None, true, &context).await
                     };
                     match self.ask(node, recover).await {
-                        Some(Ok(_)) => self.saw("an operator recovered a shard from a survivor"),
-                        Some(Err(error)) => self.tell("operator", || {
+                        Some(Ok(_)) => world.saw("an operator recovered a shard from a survivor"),
+                        Some(Err(error)) => world.tell("operator", || {
                             format!("{shard} is not recovered at {node}: {error}")
                         }),
                         None => {}
                     }
                 }
-                FindingKind::WritesFailing if self.has_corruption_alarm(node) => {
+                FindingKind::WritesFailing if world.falsifier.has_corruption_alarm(node) => {
                     let reconcile = |gateway: Gateway, context| async move {
                         gateway.reconcile(&context).await
                     };
@@ -148,14 +154,18 @@ impl World {
 
     /// Returns the members that have started, and whose disks have no damage.
     fn whole_nodes(&self) -> BTreeSet<NodeId> {
+        let world = &self.world;
         let is_whole =
-            |node: &NodeId| self.drive(*node).damaged().is_empty() && !self.is_lost(*node);
-        &BTreeSet::from_iter(self.node_ids().into_iter().filter(is_whole)) - &self.never_started()
+            |node: &NodeId| world.drive(*node).damaged().is_empty() && !world.is_lost(*node);
+        &BTreeSet::from_iter(world.node_ids().into_iter().filter(is_whole)) - &world.never_started()
     }
 
     /// Returns true if those are a majority of a group.
     fn keeps_majority(&self, shard: ShardId) -> bool {
-        let (whole, sets) = (self.whole_nodes(), self.group(shard, |it| it.voter_sets()));
+        let (whole, sets) = (
+            self.whole_nodes(),
+            self.world.group(shard, |it| it.voter_sets()),
+        );
         sets.iter()
             .all(|voters| 2 * voters.intersection(&whole).count() > voters.len())
     }
@@ -163,9 +173,10 @@ impl World {
     /// Returns true if all members run, and each group has a voter whose state is intact, and which the most recent log continues.
     /// Damaged logs are then no obstacle.
     fn do_all_run(&self) -> bool {
-        let statuses = self.statuses();
+        let world = &self.world;
+        let statuses = world.statuses();
         let has_state = |shard| {
-            let voters = self.group(shard, |it| it.membership.voters.clone());
+            let voters = world.group(shard, |it| it.membership.voters.clone());
             let group = || {
                 replicas(&statuses).filter(|(node, it)| it.shard == shard && voters.contains(node))
             };
@@ -173,28 +184,29 @@ impl World {
             let first = latest.map_or(0, |it| it.first);
             group().any(|(_, it)| it.damage.is_none() && it.raft.last.index + 1 >= first)
         };
-        statuses.len() == self.node_ids().len()
+        statuses.len() == world.node_ids().len()
             && statuses.iter().all(|it| it.failure.is_none())
-            && once(SHARD).chain(self.data_shards()).all(has_state)
+            && once(SHARD).chain(world.data_shards()).all(has_state)
     }
 
     /// Returns true if a voter needs no restore for its writes. Either all members run; or the history `is_whole`, the system group has
     /// a majority, and each data shard a survivor of a complete split.
     fn owes_writes(&self, node: NodeId, is_whole: bool) -> bool {
+        let world = &self.world;
         let whole = self.whole_nodes();
         let has_survivor =
-            |shard| self.group(shard, |it| !it.membership.voters.is_disjoint(&whole));
+            |shard| world.group(shard, |it| !it.membership.voters.is_disjoint(&whole));
         // A node whose first start the others have forgotten belongs to another cluster.
-        let is_forgotten = || self.knows_directory(node, node) && !self.is_known_everywhere(node);
+        let is_forgotten = || world.knows_directory(node, node) && !world.is_known_everywhere(node);
         let needs_nothing = self.do_all_run()
-            && self.plan.backups.is_none()
-            && !self.is_changing_members()
+            && world.plan.backups.is_none()
+            && !world.is_changing_members()
             && !is_forgotten();
         let needs_recovery = is_whole
-            && !self.is_splitting()
+            && !world.is_splitting()
             && whole.contains(&node)
             && self.keeps_majority(SHARD)
-            && self.data_shards().into_iter().all(has_survivor);
-        (needs_nothing || needs_recovery) && self.agreed_roster().membership.voters.contains(&node)
+            && world.data_shards().into_iter().all(has_survivor);
+        (needs_nothing || needs_recovery) && world.agreed_roster().membership.voters.contains(&node)
     }
 }

@@ -1,14 +1,14 @@
 //! The core: the nodes that must serve while the faults without an end stay with the others (Raft §2: "fully functional as long
 //! as any majority of the servers are operational and can communicate").
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
 
 use sisyphus::{gateway::SHARD, types::NodeId};
 
+use super::Judge;
 use crate::{
     oracle::{OracleResult, ablation::counted},
     plan::{Cut, FaultKind, FaultTarget},
-    world::World,
 };
 
 /// The faults that stay, and what they take from the cluster.
@@ -36,29 +36,30 @@ impl LastingOutage {
     }
 }
 
-impl World {
+impl Judge {
     /// Chooses the faults without an end that the cluster can do with.
     pub(super) fn choose_core(&self) -> LastingOutage {
-        let all = BTreeSet::from_iter(self.node_ids());
+        let world = &self.world;
+        let all = BTreeSet::from_iter(world.node_ids());
         let mut outage = LastingOutage::default();
-        if self.is_beyond() || !self.may_leave_out_minority(&all) {
+        if world.is_beyond() || !world.may_leave_out_minority(&all) {
             return outage;
         }
-        for (fault, struck) in self.lasting_faults() {
+        for (fault, struck) in world.nemesis.lasting_faults() {
             let nodes = &outage.nodes | &BTreeSet::from_iter(struck);
-            if nodes.is_empty() || !nodes.is_subset(&all) || !self.has_core_beside(&nodes) {
+            if nodes.is_empty() || !nodes.is_subset(&all) || !world.has_core_beside(&nodes) {
                 continue;
             }
             outage.faults.push(fault);
             let is_link = matches!(
-                self.plan.faults[fault].what,
+                world.plan.faults[fault].what,
                 FaultKind::Partition {
                     cut: Cut::Single { .. } | Cut::OneWay { .. }
                 }
             );
             // Earlier versions relay nothing.
-            if is_link && outage.nodes.is_empty() && self.has_reached_version() {
-                outage.links = self.links_cut_by(fault);
+            if is_link && outage.nodes.is_empty() && world.operator.has_reached_version() {
+                outage.links = world.nemesis.links_cut_by(fault);
                 break;
             }
             outage.nodes = nodes;
@@ -67,29 +68,34 @@ impl World {
     }
 
     /// Checks the services of the core, and then ends the faults that have stayed.
-    pub(super) async fn check_core(self: &Arc<Self>, outage: LastingOutage) -> OracleResult {
+    pub(super) async fn check_core(&self, outage: LastingOutage) -> OracleResult {
+        let world = &self.world;
         if outage.faults.is_empty() {
             return Ok(());
         }
         let verdict = self.check_services(&outage).await;
         // A change of members that was on its way may have given a group's majority to the other nodes.
-        let is_owed = self.has_failed() || self.has_core_beside(&outage.nodes);
-        outage.faults.iter().for_each(|it| self.end_fault(*it));
+        let is_owed = world.has_failed() || world.has_core_beside(&outage.nodes);
+        outage
+            .faults
+            .iter()
+            .for_each(|it| world.nemesis.end_fault(*it));
         verdict.or_else(|violation| if is_owed { Err(violation) } else { Ok(()) })
     }
 
     /// Checks that each node of the core writes to all shards, lists and watches, and that backups go on.
-    async fn check_services(self: &Arc<Self>, outage: &LastingOutage) -> OracleResult {
-        let (text, began_us) = (outage.describe(), self.now_us());
+    async fn check_services(&self, outage: &LastingOutage) -> OracleResult {
+        let world = &self.world;
+        let (text, began_us) = (outage.describe(), world.now_us());
         self.begin_outage(&text).await;
         let is_in_core = |node| {
-            let leader = self.group(SHARD, |group| group.leader());
+            let leader = world.group(SHARD, |group| group.leader());
             !outage.nodes.contains(&node) && leader.is_none_or(|it| !outage.is_cut(node, it))
         };
         if outage.links.is_empty() {
             self.check_service(is_in_core).await?;
         }
-        for node in self.node_ids().into_iter().filter(|it| is_in_core(*it)) {
+        for node in world.node_ids().into_iter().filter(|it| is_in_core(*it)) {
             let served = self.check_all_keys(node, &text).await;
             served.or_else(|violation| {
                 if is_in_core(node) {
@@ -100,17 +106,18 @@ impl World {
             })?;
         }
         if !outage.links.is_empty() {
-            self.saw("a cluster served while a link stayed cut");
+            world.saw("a cluster served while a link stayed cut");
             return Ok(());
         }
-        counted(self.backups.await_backup(began_us).await)?;
+        counted(world.backups.await_backup(began_us).await)?;
         self.check_warning(outage, &text).await
     }
 
     /// Checks that the health shows a cluster that cannot lose another node, if those outside the core certainly store nothing.
     async fn check_warning(&self, outage: &LastingOutage, text: &str) -> OracleResult {
+        let world = &self.world;
         use FaultKind::{Crash, Partition, PowerLoss, Stuck};
-        let faults = || outage.faults.iter().map(|it| &self.plan.faults[*it].what);
+        let faults = || outage.faults.iter().map(|it| &world.plan.faults[*it].what);
         let stores_nothing = |what: &FaultKind| {
             matches!(
                 what,
@@ -122,15 +129,15 @@ impl World {
                     }
             )
         };
-        let voters = self.agreed_roster().membership.voters;
+        let voters = world.agreed_roster().membership.voters;
         let is_last = voters.len() == 2 * voters.intersection(&outage.nodes).count() + 1;
         if is_last && voters.len() > 1 && faults().all(stores_nothing) {
             self.await_warning(&outage.nodes, text).await?;
         }
         if faults().any(|it| matches!(it.who(), Some(FaultTarget::Zone(_)))) {
-            self.saw("a majority served without a zone");
+            world.saw("a majority served without a zone");
         }
-        self.saw("a majority served beside a fault that never ended");
+        world.saw("a majority served beside a fault that never ended");
         Ok(())
     }
 }

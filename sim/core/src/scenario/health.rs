@@ -1,6 +1,6 @@
 //! The health reports, compared with the faults that the simulator has made.
 
-use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fmt, time::Duration};
 
 use sisyphus::{
     gateway::{
@@ -10,10 +10,8 @@ use sisyphus::{
     types::{NodeId, ShardId},
 };
 
-use crate::{
-    oracle::{OracleResult, Violation},
-    world::World,
-};
+use super::Judge;
+use crate::oracle::{OracleResult, Violation};
 
 /// The least time for which a report may search for a leader.
 const SEARCH_TIME: Duration = Duration::from_secs(2);
@@ -55,18 +53,19 @@ impl fmt::Display for Ailments {
     }
 }
 
-impl World {
+impl Judge {
     /// Checks that each node that runs soon reports these ailments and no others, and that their merged report names each dead one once.
-    pub(super) async fn check_health(self: &Arc<Self>, expected: &Ailments) -> OracleResult {
-        let mut slots = self.slots();
-        slots.retain(|slot| !expected.dead.contains(&self.node_in_slot(*slot)));
-        let deadline = self.deadline();
+    pub(super) async fn check_health(&self, expected: &Ailments) -> OracleResult {
+        let world = &self.world;
+        let mut slots = world.slots();
+        slots.retain(|slot| !expected.dead.contains(&world.node_in_slot(*slot)));
+        let deadline = world.deadline();
         let mut reports = Vec::new();
         for slot in slots {
             let report = loop {
                 // A node that finds its drive damaged only now is replaced, and its successor owes the report.
-                let node = self.node_in_slot(slot);
-                let mut nodes = self.node_ids();
+                let node = world.node_in_slot(slot);
+                let mut nodes = world.node_ids();
                 nodes.extend(&expected.dead);
                 let what = match self.health_of(node).await {
                     Some(report) => match Ailments::reported(&report, &nodes) {
@@ -75,7 +74,8 @@ impl World {
                     },
                     None => format!("{node} gives no health report instead of `{expected}`"),
                 };
-                self.pause_until(deadline, || Violation::new("LIVE", what))
+                world
+                    .pause_until(deadline, || Violation::new("LIVE", what))
                     .await?;
             };
             reports.push(report);
@@ -89,9 +89,10 @@ impl World {
         absent: &BTreeSet<NodeId>,
         outage: &str,
     ) -> OracleResult {
-        let deadline = self.deadline() + LAG_PATIENCE_US;
+        let world = &self.world;
+        let deadline = world.deadline() + LAG_PATIENCE_US;
         loop {
-            for node in self
+            for node in world
                 .node_ids()
                 .into_iter()
                 .filter(|it| !absent.contains(it))
@@ -104,12 +105,13 @@ impl World {
             let what = format!(
                 "while {outage}, one more failure would stop the cluster, and it is reported as healthy"
             );
-            self.pause_owed(deadline, what).await?;
+            world.pause_owed(deadline, what).await?;
         }
     }
 
     /// Checks that `node` soon names the command that recovers a shard whose majority is dead.
     pub(super) async fn await_recovery_advice(&self, node: NodeId, shard: ShardId) -> OracleResult {
+        let world = &self.world;
         let command = format!("`sicli shard recover {}`", shard.0);
         let advises = |report: HealthReport| {
             report
@@ -117,20 +119,21 @@ impl World {
                 .iter()
                 .any(|it| it.remedy.contains(&command))
         };
-        let deadline = self.deadline();
+        let deadline = world.deadline();
         while !self.health_of(node).await.is_some_and(advises) {
             let what = format!("the health report of {node} does not name {command}");
-            self.pause_owed(deadline, what).await?;
+            world.pause_owed(deadline, what).await?;
         }
         Ok(())
     }
 
     pub(super) async fn health_of(&self, node: NodeId) -> Option<HealthReport> {
+        let world = &self.world;
         let health =
             |gateway: Gateway, _| async move { gateway.health(ProcessFacts::default()).await };
         // A report waits for the leaders of shards as long as an election may take.
-        let patience = 2 * self.plan.limits.election_timeout() + SEARCH_TIME;
-        self.ask_gateway(node, patience, health).await
+        let patience = 2 * world.plan.limits.election_timeout() + SEARCH_TIME;
+        world.ask_gateway(node, patience, health).await
     }
 }
 

@@ -1,21 +1,22 @@
 //! The checks after the faults: the healed cluster must serve and agree within a bound.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
 use sisyphus::{
-    node::{Node, ShardStatus, Status},
+    node::{ShardStatus, Status},
     types::{Index, NodeId, Revision, ShardId},
 };
 use sisyphus_checker::history::{Call, Outcome};
 
+use super::Judge;
 use super::health::Ailments;
+use crate::world::replicas;
 use crate::{
     client::{CallError, RequestSender, key, outcome_of, request_of},
     draw::{Stream, draw},
     oracle::{OracleResult, Violation, ablation::counted, exchange::Exchange},
     plan::{CLIENTS_MAX, Trigger},
-    world::World,
 };
 
 /// The travel times of the final requests.
@@ -37,14 +38,15 @@ enum Audit {
     Omitted,
 }
 
-impl World {
+impl Judge {
     /// Runs the final checks on a client's machine. A wait that lacks a deadline ends here, so that its plan can be shrunk.
-    pub(super) async fn judge(self: Arc<Self>) -> OracleResult {
-        let limit_ms = DEADLINES_MAX * self.plan.liveness_ms + self.plan.safety_ms;
+    pub(super) async fn judge(self) -> OracleResult {
+        let world = &self.world;
+        let limit_ms = DEADLINES_MAX * world.plan.liveness_ms + world.plan.safety_ms;
         let checks = async {
             let verdict = Box::pin(self.clone().heal_and_check()).await;
             let is_stuck = verdict.as_ref().is_err_and(|it| it.oracle == "LIVE");
-            if self.is_beyond() || is_stuck && self.lacks_core() {
+            if world.is_beyond() || is_stuck && world.lacks_core() {
                 return Box::pin(self.check_beyond()).await;
             }
             match verdict? {
@@ -54,61 +56,62 @@ impl World {
         };
         let limit = Duration::from_millis(limit_ms) + self.idle_time();
         let verdict = tokio::time::timeout(limit, checks).await;
-        verdict.unwrap_or_else(|_| Err(self.stuck("the final checks do not end")))
+        verdict.unwrap_or_else(|_| Err(world.stuck("the final checks do not end")))
     }
 
     /// Heals a core and then everything, checks liveness, audits the result, and restarts all nodes.
-    async fn heal_and_check(self: Arc<Self>) -> Result<Audit, Violation> {
-        for index in self.plan.faults_at(&Trigger::Healing) {
-            self.inject_late(index);
+    async fn heal_and_check(self) -> Result<Audit, Violation> {
+        let world = &self.world;
+        for index in world.plan.faults_at(&Trigger::Healing) {
+            world.nemesis.inject_late(index);
         }
         let outage = self.choose_core();
-        self.end_buggify();
-        self.heal(&outage.faults);
-        let healed_us = self.now_us();
-        if self.is_beyond() {
+        world.end_buggify();
+        world.nemesis.heal(&outage.faults);
+        let healed_us = world.now_us();
+        if world.is_beyond() {
             return Ok(Audit::Omitted);
         }
-        self.restart_removed();
+        world.operator.restart_removed();
         Box::pin(self.check_core(outage)).await?;
         self.check_service(|_| true).await?;
         // A server may have found its drive damaged only when it was asked.
         self.await_settled_members().await?;
-        counted(self.await_removed(self.deadline()).await)?;
-        self.await_version().await?;
+        counted(world.operator.await_removed(world.deadline()).await)?;
+        world.operator.await_version().await?;
         self.await_placement().await?;
-        self.await_convergence().await?;
-        if !self.await_right_value().await? {
+        world.falsifier.await_convergence().await?;
+        if !world.falsifier.await_right_value().await? {
             // Every later check that reads the whole store would find that value.
-            self.tell("value-lost", || {
+            world.tell("value-lost", || {
                 "all nodes have the value from snapshots of the wrong state".to_owned()
             });
-            let last = self.read_all(self.deadline()).await?;
-            self.await_agreement(self.deadline()).await?;
-            return self.check_history(&last).map(|()| Audit::Omitted);
+            let last = self.read_all(world.deadline()).await?;
+            self.await_agreement(world.deadline()).await?;
+            return world.check_history(&last).map(|()| Audit::Omitted);
         }
-        counted(self.backups.await_backup(healed_us).await)?;
+        counted(world.backups.await_backup(healed_us).await)?;
         counted(Box::pin(self.check_shard_archive()).await)?;
         Box::pin(self.check_outages()).await?;
         Box::pin(self.check_health(&Ailments::default())).await?;
         self.finish_calls().await?;
         self.check_admission().await?;
-        self.redis.check().await?;
-        if self.plan.idle_hours > 0 {
+        world.redis.check().await?;
+        if world.plan.idle_hours > 0 {
             self.stay_idle().await?;
             self.check_service(|_| true).await?;
             self.finish_calls().await?;
         }
         self.check_skewed_load().await?;
         self.await_idle_shards().await?;
-        let deadline = self.deadline();
+        let deadline = world.deadline();
         self.await_agreement(deadline).await?;
-        counted(self.inspect().await)?;
+        counted(world.inspector.inspect().await)?;
         let last = self.read_all(deadline).await?;
-        self.redis.check_logins().await?;
+        world.redis.check_logins().await?;
         // Meanwhile a node may have proposed an entry of its own.
-        self.await_agreement(self.deadline()).await?;
-        self.check_history(&last)?;
+        self.await_agreement(world.deadline()).await?;
+        world.check_history(&last)?;
         let alarms = self.corruption_alarms();
         counted(self.audit().await)?;
         Box::pin(self.check_restart(alarms)).await?;
@@ -116,14 +119,12 @@ impl World {
     }
 
     /// Checks that the nodes that are asked take a write before the deadline.
-    pub(super) async fn check_service(
-        self: &Arc<Self>,
-        is_asked: impl Fn(NodeId) -> bool,
-    ) -> OracleResult {
+    pub(super) async fn check_service(&self, is_asked: impl Fn(NodeId) -> bool) -> OracleResult {
+        let world = &self.world;
         self.await_settled_members().await?;
-        let deadline = self.deadline();
-        let mut slots = self.slots();
-        slots.retain(|slot| is_asked(self.node_in_slot(*slot)));
+        let deadline = world.deadline();
+        let mut slots = world.slots();
+        slots.retain(|slot| is_asked(world.node_in_slot(*slot)));
         for slot in &slots {
             self.write_on(*slot, deadline).await?;
         }
@@ -133,22 +134,24 @@ impl World {
     /// Waits until every lost machine is replaced and no membership change is in progress. Each change has its own deadline,
     /// since they are made one after the other.
     async fn await_settled_members(&self) -> OracleResult {
-        while self.is_changing_members() {
-            let before = self.node_ids();
-            let has_advanced = || !self.is_changing_members() || self.node_ids() != before;
+        let world = &self.world;
+        while world.is_changing_members() {
+            let before = world.node_ids();
+            let has_advanced = || !world.is_changing_members() || world.node_ids() != before;
             let complaint = "the membership change did not complete";
-            self.await_owed(self.deadline(), complaint, has_advanced)
+            world
+                .await_owed(world.deadline(), complaint, has_advanced)
                 .await?;
         }
         Ok(())
     }
 
     /// Checks that a write through the node in `slot` succeeds before the deadline.
-    async fn write_on(self: &Arc<Self>, slot: NodeId, deadline: u64) -> OracleResult {
+    async fn write_on(&self, slot: NodeId, deadline: u64) -> OracleResult {
         let call = |attempt| Call::Put {
             key: Bytes::from_static(LAST_KEY),
             // No two values of a run are equal.
-            value: format!("{slot} {} {attempt}", self.now_us()).into(),
+            value: format!("{slot} {} {attempt}", self.world.now_us()).into(),
         };
         let outcome = self.insist(slot, call, deadline).await;
         outcome.map(|_| ())
@@ -156,16 +159,17 @@ impl World {
 
     /// Repeats a request until the node in `slot` replies or the deadline passes.
     async fn insist(
-        self: &Arc<Self>,
+        &self,
         slot: NodeId,
         call: impl Fn(u64) -> Call,
         deadline: u64,
     ) -> Result<Outcome, Violation> {
+        let world = &self.world;
         let mut attempts = 0..;
         let attempt = || {
             let call = call(attempts.next().unwrap_or_default());
             async move {
-                let node = self.node_in_slot(slot);
+                let node = world.node_in_slot(slot);
                 let error = match self.send_last(node, &call).await {
                     Ok(outcome) => return Ok(outcome),
                     Err(error) => error.to_string(),
@@ -174,23 +178,24 @@ impl World {
                 Err(format!("{node} does not respond to `{call}`: {error}"))
             }
         };
-        self.retry(deadline, attempt).await
+        world.retry(deadline, attempt).await
     }
 
     pub(super) async fn send_last(&self, node: NodeId, call: &Call) -> Result<Outcome, CallError> {
-        let op = self
+        let world = &self.world;
+        let op = world
             .recorder
-            .invoke(LAST_CLIENT, self.now_us(), call.clone());
+            .invoke(LAST_CLIENT, world.now_us(), call.clone());
         let request = request_of(call);
-        let (floor, progress) = (self.revision_replied(), self.progress(node));
-        let trip = draw(self.seed.get(), LAST_TRIP, self.now_us());
-        let result = RequestSender::patient(&self.plan)
-            .send(self, node, &request, None, trip)
+        let (floor, progress) = (world.revision_replied(), world.progress(node));
+        let trip = draw(world.seed.get(), LAST_TRIP, world.now_us());
+        let result = RequestSender::patient(&world.plan)
+            .send(world, node, &request, None, trip)
             .await;
-        let now = self.now_us();
+        let now = world.now_us();
         match result {
             Ok(reply) => {
-                self.replied(&Exchange {
+                world.replied(&Exchange {
                     request: &request,
                     id: None,
                     session_start: 0,
@@ -200,12 +205,12 @@ impl World {
                     floor,
                 });
                 let outcome = outcome_of(call, &reply);
-                self.recorder.ok(LAST_CLIENT, op, now, outcome.clone());
+                world.recorder.ok(LAST_CLIENT, op, now, outcome.clone());
                 Ok(outcome)
             }
             Err(error) => {
                 let why = error.to_string();
-                self.recorder.unknown(LAST_CLIENT, op, now, why);
+                world.recorder.unknown(LAST_CLIENT, op, now, why);
                 Err(error)
             }
         }
@@ -215,22 +220,24 @@ impl World {
     /// At that very moment every acknowledged entry must be applied on all of them, and they must agree on the
     /// membership: a moment later a node may announce something new.
     pub(super) async fn await_agreement(&self, deadline: u64) -> OracleResult {
+        let world = &self.world;
         let mut first_ends = BTreeMap::new();
-        for (_, replica) in replicas(&self.statuses()) {
+        for (_, replica) in replicas(&world.statuses()) {
             let end = first_ends.entry(replica.shard).or_default();
             *end = replica.raft.last.index.max(*end);
         }
         loop {
-            self.check_servers()?;
-            let statuses = self.statuses();
-            let are_all_up = statuses.len() == self.node_ids().len();
-            if are_all_up && self.is_settled(&statuses, &first_ends) && self.is_judged() {
+            world.check_servers()?;
+            let statuses = world.statuses();
+            let are_all_up = statuses.len() == world.node_ids().len();
+            if are_all_up && self.is_settled(&statuses, &first_ends) && world.is_judged() {
                 let replicas =
                     Vec::from_iter(replicas(&statuses).map(|(node, it)| (it.shard, node)));
-                counted(self.ask_oracles(|oracles| oracles.check_acknowledged(&replicas)))?;
+                counted(world.ask_oracles(|oracles| oracles.check_acknowledged(&replicas)))?;
                 return counted(self.check_members(&statuses));
             }
-            self.pause_owed(deadline, "the replicas do not converge")
+            world
+                .pause_owed(deadline, "the replicas do not converge")
                 .await?;
         }
     }
@@ -242,7 +249,7 @@ impl World {
         let mut applied = BTreeMap::new();
         replicas(statuses).all(|(_, ShardStatus { shard, raft, .. })| {
             let is_beyond = first_ends.get(shard).is_some_and(|end| raft.applied > *end)
-                && self.group(*shard, |group| group.executed) <= raft.applied;
+                && self.world.group(*shard, |group| group.executed) <= raft.applied;
             raft.applied == *applied.entry(*shard).or_insert(raft.applied)
                 && (raft.applied == raft.last.index || is_beyond)
         })
@@ -250,12 +257,13 @@ impl World {
 
     /// Reads every key, each from another node. Returns the revision of each key, `None` for an absent one.
     async fn read_all(
-        self: &Arc<Self>,
+        &self,
         deadline: u64,
     ) -> Result<BTreeMap<Bytes, Option<Revision>>, Violation> {
+        let world = &self.world;
         let mut last = BTreeMap::new();
-        let slots = self.slots();
-        for (number, slot) in (0..self.plan.workload.keys).zip(slots.iter().cycle()) {
+        let slots = world.slots();
+        for (number, slot) in (0..world.plan.workload.keys).zip(slots.iter().cycle()) {
             let key = key(number);
             let call = Call::Get { key: key.clone() };
             if let Outcome::Get { seen, .. } =
@@ -266,36 +274,4 @@ impl World {
         }
         Ok(last)
     }
-
-    /// Returns the processes of the members that run.
-    pub(crate) fn servers(&self) -> impl Iterator<Item = Node> {
-        let nodes = self.node_ids().into_iter();
-        nodes.filter_map(|node| self.server(node))
-    }
-
-    pub(super) fn statuses(&self) -> Vec<Status> {
-        self.servers().map(|server| server.status()).collect()
-    }
-
-    /// Returns the Raft status of all replicas, a new line for each group.
-    pub(crate) fn status_line(&self) -> String {
-        let statuses = self.statuses();
-        let mut groups = BTreeMap::<ShardId, Vec<String>>::new();
-        for (node, replica) in replicas(&statuses) {
-            let raft = &replica.raft;
-            groups.entry(replica.shard).or_default().push(format!(
-                "{node} is {} in term {} (last {}, commit {}, applied {})",
-                raft.role, raft.term, raft.last, raft.commit, raft.applied
-            ));
-        }
-        let line = |(shard, replicas): (ShardId, Vec<String>)| {
-            format!("\n{shard}: {}", replicas.join("; "))
-        };
-        groups.into_iter().map(line).collect()
-    }
-}
-
-/// Returns the replicas of all nodes.
-pub(super) fn replicas(statuses: &[Status]) -> impl Iterator<Item = (NodeId, &ShardStatus)> {
-    (statuses.iter()).flat_map(|status| status.shards.iter().map(|replica| (status.node, replica)))
 }

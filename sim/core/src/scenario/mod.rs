@@ -58,20 +58,23 @@ pub async fn run(plan: &Plan, notes: Notes, oracles: Box<dyn Oracles>) -> RunOut
     });
     world.backups.crowd_place().await;
     world.start();
-    world.note_phase("safety");
+    world.note(EventSource::World, "safety", &[], || json!({}));
     let verdict = loop {
+        let judge = Judge {
+            world: world.clone(),
+        };
         let disaster = tokio::select! {
             biased;
-            disaster = world.await_disaster() => Some(disaster),
-            () = world.run_clients() => None,
+            disaster = world.disasters.await_disaster() => Some(disaster),
+            () = judge.run_clients() => None,
         };
         let Some(disaster) = disaster.filter(|_| !world.is_beyond()) else {
-            world.note_phase("liveness");
-            let judge = world.client_machine(liveness::LAST_CLIENT);
-            let verdict = judge.spawn(world.clone().judge()).await;
+            world.note(EventSource::World, "liveness", &[], || json!({}));
+            let machine = world.client_machine(liveness::LAST_CLIENT);
+            let verdict = machine.spawn(judge.judge()).await;
             break verdict.expect("no fault ends the judge");
         };
-        match Box::pin(world.recover(disaster)).await {
+        match Box::pin(world.disasters.recover(disaster)).await {
             Ok(next) => world = next,
             Err(violation) => break Err(violation),
         }
@@ -86,17 +89,20 @@ pub async fn run(plan: &Plan, notes: Notes, oracles: Box<dyn Oracles>) -> RunOut
     outcome
 }
 
-impl World {
-    fn note_phase(&self, name: &str) {
-        self.note(EventSource::World, name, &[], || json!({}));
-    }
+/// The judge of one cluster: it lets the clients work, and makes the checks after the faults.
+#[derive(Clone)]
+struct Judge {
+    world: Arc<World>,
+}
 
+impl Judge {
     /// Runs all clients until they are done or the fault phase is over.
-    async fn run_clients(self: &Arc<Self>) {
+    async fn run_clients(&self) {
+        let world = &self.world;
         let mut clients = Vec::new();
-        for number in self.plan.clients() {
-            let (machine, world) = (self.client_machine(number), self.clone());
-            match self.plan.api.role(number) {
+        for number in world.plan.clients() {
+            let (machine, world) = (world.client_machine(number), world.clone());
+            match world.plan.api.role(number) {
                 Some(ClientRole::Redis) => {
                     clients.push(machine.spawn(StringClient::new(world, number).run()));
                 }
@@ -114,23 +120,23 @@ impl World {
                 None => clients.push(machine.spawn(SimClient::new(world, number).run())),
             }
         }
-        let workload = &self.plan.workload;
+        let workload = &world.plan.workload;
         if workload.varied && workload.registers() > 0 {
-            let machine = self.client_machine(LIBRARY_CLIENT);
-            clients.push(machine.spawn(run_library_client(self.clone())));
+            let machine = world.client_machine(LIBRARY_CLIENT);
+            clients.push(machine.spawn(run_library_client(world.clone())));
         }
         for client in clients {
             // A client never panics on a reply; if its task is gone, the run has ended.
             let _ = client.await;
         }
-        self.join_bursts().await;
+        world.nemesis.join_bursts().await;
         // A shrunk plan lacks operations, but its faults still need their time.
-        let end_us = match self.plan.script {
-            Some(_) => self.plan.safety_ms * 1_000,
+        let end_us = match world.plan.script {
+            Some(_) => world.plan.safety_ms * 1_000,
             None => 0,
         };
-        while self.now_us() < end_us && !self.has_failed() {
-            let rest = Duration::from_micros(end_us - self.now_us());
+        while world.now_us() < end_us && !world.has_failed() {
+            let rest = Duration::from_micros(end_us - world.now_us());
             tokio::time::sleep(rest.min(IDLE)).await;
         }
     }

@@ -11,7 +11,7 @@
 //!
 //! Each node's health report must name the dead node or the lost shard (`health`).
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use sisyphus::{
     gateway::{Consistency, Gateway, GatewayError, PlacementCommand, RequestContext, SHARD},
@@ -22,6 +22,7 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
+use super::Judge;
 use super::health::Ailments;
 use crate::{
     api::ApiRequest,
@@ -29,7 +30,7 @@ use crate::{
     oracle::OracleResult,
     plan::{FaultKind, Trigger},
     workbench::as_process,
-    world::{POLL, World},
+    world::POLL,
 };
 
 /// The choices of the checks.
@@ -48,19 +49,20 @@ const FIRST_LEASE: i64 = 7_000_000;
 /// The number of election timeouts after which the cluster takes a silent node for down.
 const DOWN_TIMEOUTS: u64 = 20;
 
-impl World {
+impl Judge {
     /// Injects the faults that wait for the settled cluster, if all members are intact, and checks the services during each.
-    pub(super) async fn check_outages(self: &Arc<Self>) -> OracleResult {
-        for index in self.plan.faults_at(&Trigger::Settled) {
-            if !self.may_leave_out_minority(&BTreeSet::from_iter(self.node_ids())) {
+    pub(super) async fn check_outages(&self) -> OracleResult {
+        let world = &self.world;
+        for index in world.plan.faults_at(&Trigger::Settled) {
+            if !world.may_leave_out_minority(&BTreeSet::from_iter(world.node_ids())) {
                 break;
             }
             // The version rises only once all members have heard each other.
-            self.await_version().await?;
+            world.operator.await_version().await?;
 
-            let nodes = self.inject_late(index);
+            let nodes = world.nemesis.inject_late(index);
             let verdict = Box::pin(self.check_outage(index, &nodes)).await;
-            self.end_fault(index);
+            world.nemesis.end_fault(index);
             verdict?;
             self.check_service(|_| true).await?;
             self.await_placement().await?;
@@ -69,11 +71,12 @@ impl World {
     }
 
     /// Checks the services during the fault with this index, which has struck `nodes`.
-    async fn check_outage(self: &Arc<Self>, index: usize, nodes: &[NodeId]) -> OracleResult {
-        let rng = &mut draw(self.plan.seed, OUTAGE, 0);
-        let (shard, shards) = (self.shard_of(index), self.data_shards().len());
-        let is_everywhere = nodes.len() >= 2 && nodes.len() == self.node_ids().len();
-        match (&self.plan.faults[index].what, nodes) {
+    async fn check_outage(&self, index: usize, nodes: &[NodeId]) -> OracleResult {
+        let world = &self.world;
+        let rng = &mut draw(world.plan.seed, OUTAGE, 0);
+        let (shard, shards) = (world.nemesis.shard_of(index), world.data_shards().len());
+        let is_everywhere = nodes.len() >= 2 && nodes.len() == world.node_ids().len();
+        match (&world.plan.faults[index].what, nodes) {
             (FaultKind::ShardCut { .. }, _) if is_everywhere && shard == SHARD && shards > 0 => {
                 self.check_lost_system_group(index, rng).await
             }
@@ -84,16 +87,19 @@ impl World {
                 self.check_scarce_space(index, nodes, rng).await
             }
             (FaultKind::Disks { .. }, _) if is_everywhere => {
-                self.restart(self.group(SHARD, |group| group.leader()).as_slice());
+                world.restart(world.group(SHARD, |group| group.leader()).as_slice());
                 self.check_service(|_| true).await
             }
-            (FaultKind::Clone { .. }, [node]) if self.node_ids().len() >= 2 => {
+            (FaultKind::Clone { .. }, [node]) if world.node_ids().len() >= 2 => {
                 as_process(Box::pin(
-                    self.clone().check_clone_exits(*node, rng.fork("clone")),
+                    world
+                        .outsiders
+                        .clone()
+                        .check_clone_exits(*node, rng.fork("clone")),
                 ))
                 .await
             }
-            (FaultKind::Crash { .. }, [dead]) if self.has_core_beside(&[*dead].into()) => {
+            (FaultKind::Crash { .. }, [dead]) if world.has_core_beside(&[*dead].into()) => {
                 self.try_hasty_removal(*dead, rng).await;
                 self.check_rebuild(*dead).await?;
                 self.check_core(self.choose_core()).await
@@ -103,14 +109,15 @@ impl World {
     }
 
     /// Checks writes, watches, transactions, leases and readiness beside a shard whose replicas do not reach each other.
-    async fn check_lost_shard(self: &Arc<Self>, fault: usize, rng: &mut Rng) -> OracleResult {
-        let lost = self.shard_of(fault);
-        let mut shards = self.data_shards();
+    async fn check_lost_shard(&self, fault: usize, rng: &mut Rng) -> OracleResult {
+        let world = &self.world;
+        let lost = world.nemesis.shard_of(fault);
+        let mut shards = world.data_shards();
         shards.retain(|shard| *shard != lost);
         let outage = format!("{lost} has no majority");
         self.begin_outage(&outage).await;
-        let slot = *rng.pick(&self.slots());
-        let node = self.node_in_slot(slot);
+        let slot = *rng.pick(&world.slots());
+        let node = world.node_in_slot(slot);
         let grant = ApiRequest::LeaseGrant(LeaseGrantRequest { ttl: 1_000, id: 0 });
         self.insist_on_call(slot, grant).await?;
         for shard in &shards {
@@ -132,35 +139,33 @@ impl World {
         let what = format!("while {outage}, {node} is not ready");
         self.owe(node, &what, ready).await?;
         // A single voter needs no other one. The voters of a shard that has executed nothing yet are not known here.
-        let is_lost = self.group(lost, |group| group.membership.voters.len() != 1);
+        let is_lost = world.group(lost, |group| group.membership.voters.len() != 1);
         let leaderless = Some(lost).filter(|_| is_lost).into_iter().collect();
         self.check_health(&Ailments {
             leaderless,
             ..Ailments::default()
         })
         .await?;
-        self.saw("a cluster served while a shard had no majority");
+        world.saw("a cluster served while a shard had no majority");
         self.end_leases_during_return(fault, slot).await
     }
 
     /// Mends a lost shard, and ends leases whose grants it has missed while it catches up with them.
-    async fn end_leases_during_return(
-        self: &Arc<Self>,
-        fault: usize,
-        slot: NodeId,
-    ) -> OracleResult {
-        let lost = self.shard_of(fault);
+    async fn end_leases_during_return(&self, fault: usize, slot: NodeId) -> OracleResult {
+        let world = &self.world;
+        let lost = world.nemesis.shard_of(fault);
         let ids = (FIRST_LEASE..).skip(LEASES).take(LEASES);
         for id in ids.clone() {
             let grant = ApiRequest::LeaseGrant(LeaseGrantRequest { ttl: 1_000, id });
             self.insist_on_call(slot, grant).await?;
         }
-        let executed = || self.group(lost, |group| group.executed);
+        let executed = || world.group(lost, |group| group.executed);
         let before = executed();
-        self.end_fault(fault);
+        world.nemesis.end_fault(fault);
         // A shard with one replica has missed nothing.
-        let until_us = self.now_us() + DOWN_TIMEOUTS * self.plan.election_ms() * 1_000;
-        self.until(|| executed() != before || self.now_us() >= until_us)
+        let until_us = world.now_us() + DOWN_TIMEOUTS * world.plan.election_ms() * 1_000;
+        world
+            .until(|| executed() != before || world.now_us() >= until_us)
             .await;
         for id in ids {
             let revoke = ApiRequest::LeaseRevoke(LeaseRevokeRequest { id });
@@ -170,12 +175,7 @@ impl World {
     }
 
     /// Checks that a watch at `node` of a key in a shard receives a later write.
-    async fn owe_event(
-        self: &Arc<Self>,
-        node: NodeId,
-        shard: ShardId,
-        outage: &str,
-    ) -> OracleResult {
+    async fn owe_event(&self, node: NodeId, shard: ShardId, outage: &str) -> OracleResult {
         let key = self.key_in(shard);
         let watched = |gateway: Gateway, context: RequestContext| {
             let key = key.clone();
@@ -203,15 +203,16 @@ impl World {
     }
 
     /// Checks that the replicas of a node that stays dead are rebuilt on the others, if those are enough.
-    async fn check_rebuild(self: &Arc<Self>, dead: NodeId) -> OracleResult {
-        let mut nodes = self.agreed_roster().membership.voters;
+    async fn check_rebuild(&self, dead: NodeId) -> OracleResult {
+        let world = &self.world;
+        let mut nodes = world.agreed_roster().membership.voters;
         let is_voter = nodes.remove(&dead);
         let nodes = Vec::from_iter(nodes);
         let has_room = |placement: ShardPlacement| {
             let storing = nodes.iter().filter(|id| !placement.drained().contains(id));
             storing.count() >= placement.replicas().into()
         };
-        if !is_voter || !self.placement().is_some_and(has_room) {
+        if !is_voter || !world.placement().is_some_and(has_room) {
             return Ok(());
         }
         let rebuild_after = |seconds| {
@@ -220,13 +221,13 @@ impl World {
                 gateway.placement_after(command, &context).await.map(drop)
             }
         };
-        let had_voted = self.group(SHARD, |group| group.membership.is_voter(dead));
+        let had_voted = world.group(SHARD, |group| group.membership.is_voter(dead));
         let what = "the time until a rebuild cannot be set";
         self.owe(nodes[0], what, rebuild_after(1)).await?;
         let outage = format!("{dead} is dead");
         self.begin_outage(&outage).await;
         sleep(Duration::from_millis(
-            DOWN_TIMEOUTS * self.plan.election_ms(),
+            DOWN_TIMEOUTS * world.plan.election_ms(),
         ))
         .await;
         self.check_health(&Ailments {
@@ -234,22 +235,24 @@ impl World {
             ..Ailments::default()
         })
         .await?;
-        for shard in self.data_shards() {
+        for shard in world.data_shards() {
             let what = format!("while {outage}, its replica of {shard} is not rebuilt");
-            self.await_owed(self.deadline(), what, || {
-                !self.group(shard, |group| group.membership.contains(dead))
+            world
+                .await_owed(world.deadline(), what, || {
+                    !world.group(shard, |group| group.membership.contains(dead))
+                })
+                .await?;
+        }
+        world.saw("the replicas of a dead node were rebuilt");
+        let system = || world.group(SHARD, |group| group.membership.clone());
+        let what = format!("while {outage}, no standby takes its place in shard 0");
+        world
+            .await_owed(world.deadline(), what, || {
+                !system().is_voter(dead) || system().standbys().is_empty()
             })
             .await?;
-        }
-        self.saw("the replicas of a dead node were rebuilt");
-        let system = || self.group(SHARD, |group| group.membership.clone());
-        let what = format!("while {outage}, no standby takes its place in shard 0");
-        self.await_owed(self.deadline(), what, || {
-            !system().is_voter(dead) || system().standbys().is_empty()
-        })
-        .await?;
         if had_voted && system().is_standby(dead) {
-            self.saw("a standby replaced a dead voter of shard 0");
+            world.saw("a standby replaced a dead voter of shard 0");
         }
         self.owe(nodes[0], "the rebuilds cannot be ended", rebuild_after(0))
             .await
@@ -257,9 +260,10 @@ impl World {
 
     /// Waits until the cluster has noticed an outage.
     pub(super) async fn begin_outage(&self, outage: &str) {
-        self.tell("outage", || outage.to_owned());
+        let world = &self.world;
+        world.tell("outage", || outage.to_owned());
         sleep(Duration::from_millis(
-            SETTLING_TIMEOUTS * self.plan.election_ms(),
+            SETTLING_TIMEOUTS * world.plan.election_ms(),
         ))
         .await;
     }

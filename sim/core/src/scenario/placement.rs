@@ -10,12 +10,12 @@ use sisyphus::{
     types::{NodeId, ShardId},
 };
 
+use super::Judge;
 use crate::{
     draw::{Stream, draw},
     oracle::OracleResult,
     plan::FaultKind,
     stored_state::store_dir,
-    world::World,
 };
 
 /// The runs that wait for the balancing.
@@ -40,39 +40,41 @@ struct NodeShare {
     leaders: usize,
 }
 
-impl World {
+impl Judge {
     /// Waits until the operators are done, a split is complete, and every shard has its replicas and no others.
     pub(super) async fn await_placement(&self) -> OracleResult {
+        let world = &self.world;
         self.await_shards("an operator's request is not accepted", || {
-            !self.shards.is_operating()
+            !world.shards.is_operating()
         })
         .await?;
         self.await_shards("the split does not complete", || {
-            self.servers()
+            world
+                .servers()
                 .all(|it| it.sharding().splitting_into().is_none())
         })
         .await?;
-        if self.slot_map().is_none() {
+        if world.slot_map().is_none() {
             return Ok(());
         }
         let is_complete = || self.distribution().is_some_and(|it| it.is_complete());
         self.await_shards("the shards do not get their replicas", is_complete)
             .await?;
         let has_voters = || {
-            let wanted = self.placement().and_then(|it| it.system_voters());
+            let wanted = world.placement().and_then(|it| it.system_voters());
             let wanted = wanted
                 .map_or(usize::MAX, usize::from)
-                .min(self.agreed_roster().membership.voters.len());
-            self.group(SHARD, |group| group.membership.voters.len()) == wanted
+                .min(world.agreed_roster().membership.voters.len());
+            world.group(SHARD, |group| group.membership.voters.len()) == wanted
         };
         self.await_shards("shard 0 does not get its number of voters", has_voters)
             .await?;
         let is_placed =
             |what: &FaultKind| matches!(what, FaultKind::Move { .. } | FaultKind::Drain { .. });
-        if self.plan.faults.iter().any(|fault| is_placed(&fault.what))
-            || draw(self.plan.seed, BALANCED, 0).chance(BALANCED_SHARE)
+        if world.plan.faults.iter().any(|fault| is_placed(&fault.what))
+            || draw(world.plan.seed, BALANCED, 0).chance(BALANCED_SHARE)
         {
-            let may_be_pinned = !self.shards.are_moves_undone();
+            let may_be_pinned = !world.shards.are_moves_undone();
             let is_even = |it: Distribution| it.is_complete() && it.is_even(may_be_pinned);
             let what = "the replicas and leaders are not spread evenly";
             self.await_shards(what, || self.distribution().is_some_and(is_even))
@@ -83,7 +85,8 @@ impl World {
 
     /// Checks that an idle cluster with shards has nothing left to do.
     pub(super) async fn await_idle_shards(&self) -> OracleResult {
-        let Some(server) = self.servers().find(|it| it.data_shards().is_some()) else {
+        let world = &self.world;
+        let Some(server) = world.servers().find(|it| it.data_shards().is_some()) else {
             return Ok(());
         };
         // As from a leader that was deposed while its request was on its way. No write follows it.
@@ -100,20 +103,20 @@ impl World {
             })
         };
         let what = "some revisions stay unresolved, or a directive waits";
-        self.await_shards(what, || self.servers().all(is_resolved))
+        self.await_shards(what, || world.servers().all(is_resolved))
             .await?;
         let has_no_keys = |status: &Status| status.shards[0].lsm.table_entries == 0;
         let what = "the system group keeps the keys from before the split";
-        self.await_shards(what, || self.statuses().iter().all(has_no_keys))
+        self.await_shards(what, || world.statuses().iter().all(has_no_keys))
             .await?;
         let what = "the memtables of a node exceed its limit for one";
         self.await_shards(what, || {
-            self.statuses().iter().all(|it| self.memtables_fit(it))
+            world.statuses().iter().all(|it| self.memtables_fit(it))
         })
         .await?;
         let what = "a node keeps files of a replica that it has removed";
         self.await_shards(what, || {
-            !self.statuses().iter().any(|it| self.has_stale_files(it))
+            !world.statuses().iter().any(|it| self.has_stale_files(it))
         })
         .await
     }
@@ -121,33 +124,37 @@ impl World {
     /// Returns true if the memtables of a node's replicas together are no larger than its limit.
     fn memtables_fit(&self, status: &Status) -> bool {
         let bytes: u64 = status.shards.iter().map(|it| it.lsm.memtable_bytes).sum();
-        bytes <= self.limits(status.node).memtable_bytes as u64
+        bytes <= self.world.limits(status.node).memtable_bytes as u64
     }
 
     /// Returns true if a node has files of a data shard without running its replica.
     fn has_stale_files(&self, status: &Status) -> bool {
+        let world = &self.world;
         let runs = |shard| status.shards.iter().any(|replica| replica.shard == shard);
-        let has_files = |shard| self.drive(status.node).usage(&store_dir(shard)).files > 0;
-        (self.data_shards().into_iter()).any(|shard| !runs(shard) && has_files(shard))
+        let has_files = |shard| world.drive(status.node).usage(&store_dir(shard)).files > 0;
+        (world.data_shards().into_iter()).any(|shard| !runs(shard) && has_files(shard))
     }
 
     /// Waits for a state, during which the members may be replaced. Errors: `what` is still so at the deadline.
     async fn await_shards(&self, what: &str, is_reached: impl Fn() -> bool) -> OracleResult {
-        self.await_owed(self.deadline(), what, || {
-            !self.is_changing_members() && is_reached()
-        })
-        .await
+        let world = &self.world;
+        world
+            .await_owed(world.deadline(), what, || {
+                !world.is_changing_members() && is_reached()
+            })
+            .await
     }
 
     /// Looks at all members. `None` unless each replica has a leader, and the nodes with replicas of its shard as voters.
     fn distribution(&self) -> Option<Distribution> {
-        let placement = self.placement().filter(ShardPlacement::is_settled)?;
-        let mut statuses = self.statuses();
-        if statuses.len() < self.node_ids().len() {
+        let world = &self.world;
+        let placement = world.placement().filter(ShardPlacement::is_settled)?;
+        let mut statuses = world.statuses();
+        if statuses.len() < world.node_ids().len() {
             return None;
         }
         // A learner is to store no shard.
-        let learners = self.agreed_roster().membership.learners;
+        let learners = world.agreed_roster().membership.learners;
         statuses.retain(|it| !learners.contains_key(&it.node) || it.shards.len() > 1);
         let is_drained = |status: &Status| placement.drained().contains(&status.node);
         let undrained = statuses.iter().filter(|it| !is_drained(it)).count();
@@ -164,7 +171,7 @@ impl World {
             if !(can_drain && is_drained(status)) {
                 let led = replicas.iter().filter(|it| it.raft.leader == Some(node));
                 let share = NodeShare {
-                    zone: self.zone(node),
+                    zone: world.zone(node),
                     replicas: replicas.len(),
                     leaders: led.count(),
                 };

@@ -18,9 +18,10 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
+use super::Judge;
 use crate::{
     oracle::{OracleResult, Violation},
-    world::{POLL, World},
+    world::POLL,
 };
 
 /// The time that a node has for a request of an operator who repairs the cluster.
@@ -29,7 +30,7 @@ const REPAIR_TIMEOUT: Duration = Duration::from_secs(2);
 /// The result of a request; `None` if the node does not respond.
 pub(super) type NodeResponse<T> = Option<Result<T, GatewayError>>;
 
-impl World {
+impl Judge {
     /// Sends such a request once.
     pub(super) async fn ask<T, F>(
         &self,
@@ -40,12 +41,12 @@ impl World {
         T: Send + 'static,
         F: Future<Output = Result<T, GatewayError>> + Send + 'static,
     {
-        self.ask_gateway(node, REPAIR_TIMEOUT, request).await
+        self.world.ask_gateway(node, REPAIR_TIMEOUT, request).await
     }
 
     /// Repeats a request at `node` until it is executed. `what` is the complaint otherwise.
     pub(super) async fn owe<T, F>(
-        self: &Arc<Self>,
+        &self,
         node: NodeId,
         what: &str,
         request: impl Fn(Gateway, RequestContext) -> F,
@@ -54,13 +55,14 @@ impl World {
         T: Send + 'static,
         F: Future<Output = Result<T, GatewayError>> + Send + 'static,
     {
-        let timeout = if self.is_beyond() {
+        let world = &self.world;
+        let timeout = if world.is_beyond() {
             REPAIR_TIMEOUT
         } else {
-            self.patience()
+            world.patience()
         };
         let attempt = || async {
-            let error = match self.ask_gateway(node, timeout, &request).await {
+            let error = match world.ask_gateway(node, timeout, &request).await {
                 Some(Ok(result)) => return Ok(result),
                 Some(Err(error)) => error.to_string(),
                 None => "no response".to_owned(),
@@ -68,16 +70,11 @@ impl World {
             self.end_alarm(node).await;
             Err(format!("{what}: {error}"))
         };
-        self.retry(self.deadline(), attempt).await
+        world.retry(world.deadline(), attempt).await
     }
 
     /// Checks that `node` takes a transaction. `what` is the complaint otherwise.
-    pub(super) async fn owe_txn(
-        self: &Arc<Self>,
-        node: NodeId,
-        txn: &Txn,
-        what: &str,
-    ) -> OracleResult {
+    pub(super) async fn owe_txn(&self, node: NodeId, txn: &Txn, what: &str) -> OracleResult {
         let write = |gateway: Gateway, context: RequestContext| {
             let txn = txn.clone();
             async move { gateway.transact(txn, &context).await.map(drop) }
@@ -87,7 +84,7 @@ impl World {
 
     /// Checks that `node` takes a transaction with a key of each of these shards.
     pub(super) async fn owe_write(
-        self: &Arc<Self>,
+        &self,
         node: NodeId,
         shards: &[ShardId],
         outage: &str,
@@ -103,11 +100,7 @@ impl World {
     }
 
     /// Checks that `node` writes to every shard, executes a transaction, lists and watches.
-    pub(super) async fn check_all_keys(
-        self: &Arc<Self>,
-        node: NodeId,
-        outage: &str,
-    ) -> OracleResult {
+    pub(super) async fn check_all_keys(&self, node: NodeId, outage: &str) -> OracleResult {
         for shard in self.final_map().all().iter() {
             self.owe_write(node, &[shard], outage).await?;
         }
@@ -127,7 +120,7 @@ impl World {
     }
 
     /// Checks that a transaction reads the present version of a key, although its other branch names an earlier one.
-    async fn check_both_branches(self: &Arc<Self>, node: NodeId, outage: &str) -> OracleResult {
+    async fn check_both_branches(&self, node: NodeId, outage: &str) -> OracleResult {
         let key = self.key_in(ShardId(1));
         let is_outdated = Arc::new(AtomicBool::new(false));
         let read = |gateway: Gateway, context: RequestContext| {
@@ -174,7 +167,7 @@ impl World {
     pub(super) fn keys_in<const N: usize>(&self, shard: ShardId, prefix: &str) -> [Bytes; N] {
         // A split into fewer shards may have ended since the caller chose this one.
         let map = Some(self.final_map()).filter(|map| map.all().contains(shard));
-        let map = map.unwrap_or_else(|| SlotMap::new(self.plan.shards));
+        let map = map.unwrap_or_else(|| SlotMap::new(self.world.plan.shards));
         let keys = (0_u64..).map(|number| Bytes::from(format!("{prefix}{number}")));
         let mut keys = keys.filter(|key| map.shard_of(key) == shard);
         std::array::from_fn(|_| keys.next().expect("every shard has slots"))
@@ -182,6 +175,7 @@ impl World {
 
     /// Returns the slots of a cluster whose splits are complete. Without a split, any keys will do.
     pub(super) fn final_map(&self) -> SlotMap {
-        (self.slot_map()).unwrap_or_else(|| SlotMap::new(self.plan.shards))
+        let world = &self.world;
+        (world.slot_map()).unwrap_or_else(|| SlotMap::new(world.plan.shards))
     }
 }

@@ -1,6 +1,6 @@
 //! The outage of space: the disks of most replicas of a shard are nearly full.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use sisyphus::{
     gateway::{Gateway, GatewayError, PlacementCommand, RequestContext},
@@ -10,30 +10,32 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
-use crate::{
-    oracle::{OracleResult, Violation},
-    world::World,
-};
+use super::Judge;
+use crate::oracle::{OracleResult, Violation};
 
 /// The time in which all nodes learn of a full disk, and that in which a drain has begun its moves.
 const NOTICE: Duration = Duration::from_secs(3);
 
-impl World {
+impl Judge {
     /// Checks that such a shard takes no put of any kind, and that the nodes without space get no replica.
     pub(super) async fn check_scarce_space(
-        self: &Arc<Self>,
+        &self,
         fault: usize,
         full: &[NodeId],
         rng: &mut Rng,
     ) -> OracleResult {
-        let nodes = &Vec::from_iter(self.agreed_roster().membership.voters);
-        let (shard, other) = (self.shard_of(fault), *rng.pick(&self.data_shards()));
-        let voters = self.group(shard, |group| group.membership.voters.clone());
+        let world = &self.world;
+        let nodes = &Vec::from_iter(world.agreed_roster().membership.voters);
+        let (shard, other) = (
+            world.nemesis.shard_of(fault),
+            *rng.pick(&world.data_shards()),
+        );
+        let voters = world.group(shard, |group| group.membership.voters.clone());
         let full = BTreeSet::from_iter(full.iter().copied());
         if 2 * voters.intersection(&full).count() <= voters.len() {
             return Ok(());
         }
-        self.tell("outage", || {
+        world.tell("outage", || {
             format!("most disks of {shard} are nearly full")
         });
 
@@ -43,14 +45,14 @@ impl World {
         for written in BTreeSet::from([BTreeSet::from([shard]), [shard, other].into()]) {
             let is_taken = self.takes_puts(*rng.pick(nodes), written).await?;
             // A move that began earlier may have brought a replica with space.
-            if is_taken && self.group(shard, |group| group.membership.voters == voters) {
+            if is_taken && world.group(shard, |group| group.membership.voters == voters) {
                 return Err(Violation::new(
                     "SHRD",
                     format!("{shard} takes a put without the space for it"),
                 ));
             }
         }
-        let drained = self
+        let drained = world
             .placement()
             .map(|it| it.drained().clone())
             .unwrap_or_default();
@@ -65,7 +67,9 @@ impl World {
                 }
             };
             // It is refused if too few nodes would remain.
-            self.ask_gateway(*node, self.patience(), drain(true)).await;
+            world
+                .ask_gateway(*node, world.patience(), drain(true))
+                .await;
             sleep(NOTICE).await;
             if let Some((shard, node)) = self.replicas_on(&full).difference(&before).next() {
                 return Err(Violation::new(
@@ -76,15 +80,15 @@ impl World {
             self.owe(*node, "a drain cannot be ended", drain(false))
                 .await?;
         }
-        self.end_fault(fault);
-        self.saw("a shard without space refused puts");
+        world.nemesis.end_fault(fault);
+        world.saw("a shard without space refused puts");
         self.owe_write(nodes[0], &[shard], "the disks have space again")
             .await
     }
 
     /// Returns the replicas that are placed on these nodes.
     fn replicas_on(&self, nodes: &BTreeSet<NodeId>) -> BTreeSet<(ShardId, NodeId)> {
-        let placement = self.placement();
+        let placement = self.world.placement();
         let shards = placement.iter().flat_map(|it| it.shards());
         let replicas =
             shards.flat_map(|(shard, it)| it.nodes().into_iter().map(move |node| (shard, node)));
@@ -92,11 +96,8 @@ impl World {
     }
 
     /// Returns true if `node` takes a transaction with a key of each shard, and false if it refuses that for lack of space.
-    async fn takes_puts(
-        self: &Arc<Self>,
-        node: NodeId,
-        shards: BTreeSet<ShardId>,
-    ) -> Result<bool, Violation> {
+    async fn takes_puts(&self, node: NodeId, shards: BTreeSet<ShardId>) -> Result<bool, Violation> {
+        let world = &self.world;
         let put = |shard: &ShardId| Op::put(self.key_in(*shard), "without space".into());
         let attempt = || async {
             let txn = Txn {
@@ -106,7 +107,7 @@ impl World {
             let write = |gateway: Gateway, context: RequestContext| async move {
                 gateway.transact(txn, &context).await
             };
-            match self.ask_gateway(node, self.patience(), write).await {
+            match world.ask_gateway(node, world.patience(), write).await {
                 Some(Ok(_)) => Ok(true),
                 Some(Err(GatewayError::NoSpace | GatewayError::Refused(Refusal::NoSpace))) => {
                     Ok(false)
@@ -116,6 +117,6 @@ impl World {
                 )),
             }
         };
-        self.retry(self.deadline(), attempt).await
+        world.retry(world.deadline(), attempt).await
     }
 }

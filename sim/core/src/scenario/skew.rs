@@ -1,7 +1,5 @@
 //! A skewed load: one shard takes all writes. The others share the log of their node with it, and must not keep its old segments.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use sisyphus::{
     config::Limits,
@@ -9,11 +7,11 @@ use sisyphus::{
     types::ShardId,
 };
 
+use super::Judge;
 use crate::{
     draw::{Stream, draw},
     oracle::OracleResult,
     stored_state::LOG_DIR,
-    world::World,
 };
 
 /// The runs with such a load.
@@ -37,16 +35,17 @@ fn log_bytes_max(limits: &Limits) -> u64 {
     2 * busy_shard + FURTHER_SEGMENTS * limits.segment_bytes as u64
 }
 
-impl World {
+impl Judge {
     /// Writes to one shard, in some runs, and checks that the logs return below their bound.
-    pub(super) async fn check_skewed_load(self: &Arc<Self>) -> OracleResult {
-        let nodes = self.node_ids();
-        let bounds = nodes.iter().map(|node| log_bytes_max(&self.limits(*node)));
+    pub(super) async fn check_skewed_load(&self) -> OracleResult {
+        let world = &self.world;
+        let nodes = world.node_ids();
+        let bounds = nodes.iter().map(|node| log_bytes_max(&world.limits(*node)));
         let bound = bounds.max().unwrap_or_default();
-        if self.data_shards().len() < 2
+        if world.data_shards().len() < 2
             || bound > SMALL_LOG_BYTES
-            || !self.impaired().is_empty()
-            || !draw(self.plan.seed, SKEW, 0).chance(SKEW_SHARE)
+            || !world.impaired().is_empty()
+            || !draw(world.plan.seed, SKEW, 0).chance(SKEW_SHARE)
         {
             return Ok(());
         }
@@ -56,15 +55,15 @@ impl World {
             let what = "a skewed load is not written";
             self.owe_txn(nodes[0], &put, what).await?;
         }
-        let deadline = self.deadline();
+        let deadline = world.deadline();
         for node in nodes {
-            while self.drive(node).usage(LOG_DIR).bytes > bound {
+            while world.drive(node).usage(LOG_DIR).bytes > bound {
                 let what =
                     format!("the log of {node} keeps more than {bound} bytes beside idle shards");
-                self.pause_owed(deadline, what).await?;
+                world.pause_owed(deadline, what).await?;
             }
         }
-        self.saw("a log stayed short under a skewed load");
+        world.saw("a log stayed short under a skewed load");
         Ok(())
     }
 }

@@ -19,11 +19,8 @@ use sisyphus::{
 use tokio::time::sleep;
 use tonic::Status;
 
-use super::{World, api_handler::CallHandler};
-use crate::{
-    api::{ApiResponse, CallerConnection},
-    oracle::{OracleResult, Violation},
-};
+use super::api_handler::CallHandler;
+use crate::api::{ApiResponse, CallerConnection};
 
 /// The longest time in which a client reads a large response, in milliseconds.
 const READING_MS_MAX: u64 = 30;
@@ -75,25 +72,5 @@ impl CallHandler {
             }
             None => {}
         }
-    }
-}
-
-impl World {
-    /// Checks that no node keeps memory for messages, or a waiter, after the last call.
-    pub(crate) async fn check_admission(self: &Arc<Self>) -> OracleResult {
-        let is_unused = |node: &_| {
-            let services = self.with_node(*node, |state| state.service.clone());
-            services.is_none_or(|services| {
-                let admission = services.gateway.admission();
-                admission.budget().used() == 0 && admission.load().waiting == 0
-            })
-        };
-        let deadline = self.deadline();
-        while !self.node_ids().iter().all(is_unused) {
-            let what = "after all calls have ended, the memory of their responses does not return";
-            self.pause_until(deadline, || Violation::new("MEM", what))
-                .await?;
-        }
-        Ok(())
     }
 }

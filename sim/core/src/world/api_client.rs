@@ -14,6 +14,7 @@ use serde_json::json;
 use sisyphus::{
     env::task::watch,
     gateway::SHARD,
+    machine::ROOT,
     rng::Rng,
     rpc::{etcd::is_not_done, proto::etcdserverpb::CompactionRequest},
     types::{Certainty, NodeId, RequestId, WriteIdentity},
@@ -25,12 +26,12 @@ use tokio::{
 use tonic::{Code, Status};
 
 use super::{
-    World,
+    World, WorldLink,
     api_handler::CallHandler,
     client_link::{CallDirection, ClientLink},
 };
 use crate::{
-    api::{ApiOperation, ApiRequest, ApiResponse, ClientMemory, OperationDraws},
+    api::{ApiOperation, ApiRequest, ApiResponse, ClientMemory, Credential, OperationDraws},
     draw::{Stream, draw, fingerprint},
     oracle::calls::{CallEvent, CallId},
     plan::ClientRole,
@@ -42,6 +43,9 @@ const OPERATION: Stream = Stream::new("api operation");
 
 /// The pauses, targets and travel times of operations.
 const WAY: Stream = Stream::new("api way");
+
+/// The travel times of the final calls.
+pub(crate) const LAST_WAY: Stream = Stream::new("last way");
 
 /// The nodes that clients are beside.
 const HOME: Stream = Stream::new("api home");
@@ -61,8 +65,9 @@ const WITH_IDENTITY: f64 = 0.7;
 /// The share of those that use the last identity again.
 const REUSED: f64 = 0.6;
 
-/// The state that the clients of a run share.
-pub(crate) struct ApiState {
+/// The calls of the whole API, and the state that their clients share.
+pub(crate) struct ApiCalls {
+    world: WorldLink,
     memory: Mutex<ClientMemory>,
     /// The number of calls so far, and the descriptions of the blocking ones that have not ended.
     calls: Mutex<(u64, BTreeMap<CallId, String>)>,
@@ -81,19 +86,18 @@ pub(crate) struct ApiClient {
     pub role: ClientRole,
 }
 
-impl Default for ApiState {
-    fn default() -> Self {
-        ApiState {
+impl ApiCalls {
+    pub(super) fn new(world: WorldLink) -> Arc<Self> {
+        Arc::new(ApiCalls {
+            world,
             memory: Mutex::default(),
             calls: Mutex::default(),
             identity: Mutex::default(),
             newest: Mutex::default(),
             closes_streams: watch::Sender::new(false),
-        }
+        })
     }
-}
 
-impl ApiState {
     /// Records that the process of a node has begun to serve.
     pub fn serves(&self, node: NodeId) {
         *self.newest.lock() = Some(node);
@@ -123,7 +127,10 @@ impl ApiClient {
             let mut way = draw(world.seed.get(), WAY.at(self.number), operation);
             let pause_ms = way.between(0, plan.api.think_ms_max);
             world.await_operation(at_ms, pause_ms).await;
-            if world.now_us() / 1_000 >= plan.safety_ms || world.is_healed() || world.has_failed() {
+            if world.now_us() / 1_000 >= plan.safety_ms
+                || world.nemesis.is_healed()
+                || world.has_failed()
+            {
                 return;
             }
             self.operation(operation, way).await;
@@ -155,19 +162,17 @@ impl ApiClient {
                 ApiRequest::Defragment(_)
                     | ApiRequest::Compact(CompactionRequest { physical: true, .. })
             );
-        let is_owed = !may_wait
-            && operation
-                .timeout_ms
-                .is_some_and(|ms| world.owes_service(ms));
+        let timeout_ms = operation.timeout_ms.filter(|_| !may_wait);
+        let owed = timeout_ms.and_then(|ms| world.owe_service(ms));
         let term = || world.server(node).map(|it| it.term(SHARD));
         let first_term = term();
         let result = self.call(node, &operation, way).await;
         // Clients transfer the leadership. The answer to a change of members may be lost with it; the log has that to a write.
         if let Err(status) = &result
-            && is_owed
+            && let Some(owed) = owed
             && (term() == first_term || !operation.request.changes_members())
         {
-            world.service_failed(node, &operation, status);
+            world.service_failed(owed, node, &operation, status);
         }
         world.api.memory.lock().learn(&operation, &result);
         let (kind, end) = match &result {
@@ -194,10 +199,11 @@ impl ApiClient {
         let world = &self.world;
         let mut link = world.client_link(self.home(), node, way.fork("links"));
         // The checks after the faults do not expect further calls.
-        if !link.cross(CallDirection::ToServer).await || world.is_healed() {
+        if !link.cross(CallDirection::ToServer).await || world.nemesis.is_healed() {
             return Err(no_response());
         }
         let result = world
+            .api
             .call(node, operation, Some(link.fork("stream")), way)
             .await;
         match link.cross(CallDirection::ToClient).await {
@@ -250,7 +256,7 @@ impl ApiClient {
     }
 }
 
-impl World {
+impl ApiCalls {
     /// Executes an operation on `node`. The messages of a stream cross `link`. Returns the last response.
     pub(crate) async fn call(
         self: &Arc<Self>,
@@ -259,9 +265,10 @@ impl World {
         link: Option<ClientLink>,
         mut way: Rng,
     ) -> Result<ApiResponse, Status> {
-        let loss = f64::from(self.plan.workload.lost_answer_ppm) / 1e6;
+        let world = &self.world.get();
+        let loss = f64::from(world.plan.workload.lost_answer_ppm) / 1e6;
         let [is_request_lost, is_response_lost] =
-            [(); 2].map(|()| way.chance(loss / 2.0) && !self.is_healed());
+            [(); 2].map(|()| way.chance(loss / 2.0) && !world.nemesis.is_healed());
         let [there, back] =
             [(); 2].map(|()| Duration::from_micros(way.between(1_000, TRAVEL_US_MAX)));
         sleep(there).await;
@@ -281,8 +288,9 @@ impl World {
         link: Option<ClientLink>,
         mut way: Rng,
     ) -> Option<Result<ApiResponse, Status>> {
+        let world = &self.world.get();
         let id = {
-            let mut calls = self.api.calls.lock();
+            let mut calls = self.calls.lock();
             calls.0 += 1;
             CallId(calls.0)
         };
@@ -291,9 +299,9 @@ impl World {
             || operation.timeout_ms.is_none()
             || !way.chance(UNNOTICED);
         let (cancel, cancelled) = oneshot::channel::<()>();
-        let mut served = self.serve(node, false, |node, services| {
+        let mut served = world.serve(node, false, |node, services| {
             let handler = CallHandler {
-                world: self.clone(),
+                world: world.clone(),
                 services,
                 id,
                 node,
@@ -310,8 +318,7 @@ impl World {
             })
         })?;
         if operation.request.is_blocking() {
-            self.api
-                .calls
+            self.calls
                 .lock()
                 .1
                 .insert(id, format!("`{operation}` on {node}"));
@@ -326,33 +333,63 @@ impl World {
             let last = timeout(Duration::from_micros(TRAVEL_US_MAX), served).await;
             // The process is paused, and may never notice the end.
             ended = last
-                .inspect_err(|_| self.call_event(id, CallEvent::Broken))
+                .inspect_err(|_| world.call_event(id, CallEvent::Broken))
                 .ok();
         }
-        self.api.calls.lock().1.remove(&id);
+        self.calls.lock().1.remove(&id);
         ended?
-            .inspect_err(|_| self.call_event(id, CallEvent::Broken))
+            .inspect_err(|_| world.call_event(id, CallEvent::Broken))
             .ok()?
     }
 
     /// Waits until the client gives up a call. A stream that outlasts the faults stays open until it is checked.
     async fn await_cancellation(&self, operation: &ApiOperation) {
+        let world = &self.world.get();
         let Some(ms) = operation.cancel_ms else {
             return pending().await;
         };
         sleep(Duration::from_millis(ms)).await;
-        if operation.request.is_stream() && self.is_healed() {
+        if operation.request.is_stream() && world.nemesis.is_healed() {
             let _ = self
-                .api
                 .closes_streams
                 .subscribe()
                 .wait_for(|closes| *closes)
                 .await;
         }
     }
+
+    /// Makes a final call of the administrator at `node`, which the oracles see.
+    pub(crate) async fn call_last(
+        self: &Arc<Self>,
+        node: NodeId,
+        request: ApiRequest,
+    ) -> Result<ApiResponse, Status> {
+        let world = &self.world.get();
+        let way = draw(world.seed.get(), LAST_WAY, world.now_us());
+        self.call(node, &last_operation(request, world.patience()), None, way)
+            .await
+    }
 }
 
 /// Returns the error of a call whose request or response is lost.
 fn no_response() -> Status {
     Status::new(Code::Cancelled, "no response has arrived")
+}
+
+/// Returns a final call of the administrator. A stream stays open until it is checked.
+pub(crate) fn last_operation(request: ApiRequest, patience: Duration) -> ApiOperation {
+    let patience_ms = patience.as_millis() as u64;
+    let (timeout_ms, cancel_ms) = match request.is_stream() {
+        true => (None, 0),
+        false => (Some(patience_ms), 2 * patience_ms),
+    };
+    ApiOperation {
+        credential: Credential::Certificate(ROOT.to_owned()),
+        request,
+        further: Vec::new(),
+        requires_leader: false,
+        identity: None,
+        timeout_ms,
+        cancel_ms: Some(cancel_ms),
+    }
 }

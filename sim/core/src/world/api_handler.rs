@@ -88,7 +88,7 @@ impl CallHandler {
         self.begin();
         let mut last = None;
         // A client that is owed service has a connection of its own.
-        let is_apart = self.world.is_healed() || self.rng.fork("connection").chance(APART);
+        let is_apart = self.world.nemesis.is_healed() || self.rng.fork("connection").chance(APART);
         let (connection, closed) = self.services.connections.of_call(self.id, is_apart);
         tokio::select! {
             biased;
@@ -215,7 +215,7 @@ impl CallHandler {
                     sleep(Duration::from_millis(*pause_ms)).await;
                 }
                 self.carry(&mut link, CallDirection::ToServer).await;
-                if self.world.is_healed() {
+                if self.world.nemesis.is_healed() {
                     break;
                 }
                 deliver(message);
@@ -229,7 +229,7 @@ impl CallHandler {
                 admitted.output().clear();
                 self.answer(Ok(response?), last);
                 self.carry(&mut link, CallDirection::ToClient).await;
-                if rng.chance(0.1) && !self.world.is_healed() {
+                if rng.chance(0.1) && !self.world.nemesis.is_healed() {
                     sleep(Duration::from_millis(rng.below(UNREAD_MS_MAX))).await;
                 }
             }
@@ -246,7 +246,7 @@ impl CallHandler {
     /// Waits until a message of a stream has crossed its link. A lost one is sent again and holds up those behind it, as over
     /// TCP.
     async fn carry(&self, link: &mut Option<ClientLink>, direction: CallDirection) {
-        while let Some(link) = link.as_mut().filter(|_| !self.world.is_healed()) {
+        while let Some(link) = link.as_mut().filter(|_| !self.world.nemesis.is_healed()) {
             let delay = link.delay(direction);
             if delay != Some(Duration::ZERO) {
                 self.has_stalled.store(true, Ordering::Relaxed);
@@ -281,7 +281,7 @@ impl CallHandler {
         };
         let drive = world.drive(self.node);
         // Healing may stop or cut off a node.
-        while let Some(delay_max) = delay_max.filter(|_| !world.is_healed()) {
+        while let Some(delay_max) = delay_max.filter(|_| !world.nemesis.is_healed()) {
             let leader_term = || gateway.has_leader().then(|| gateway.term());
             let term = leader_term();
             let stalls = drive.read_stalls();
@@ -291,7 +291,8 @@ impl CallHandler {
             }
             // A watch that catches up may read many events that its filter leaves out.
             let was_reading = drive.read_stalls() - stalls > delay_max / 2;
-            if term.is_some() && term == leader_term() && !world.is_healed() && !was_reading {
+            if term.is_some() && term == leader_term() && !world.nemesis.is_healed() && !was_reading
+            {
                 self.tell(CallEvent::Silent);
             }
         }

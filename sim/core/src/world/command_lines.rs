@@ -9,6 +9,7 @@ use sisyphus::{
     types::{Endpoint, NodeId},
 };
 
+use super::membership::peer_url;
 use super::{
     World,
     fleet::{CLIENT_PORT, LaunchSpec, address_of},
@@ -19,6 +20,7 @@ use crate::{
     plan::Deployment,
     server::MemberFlags,
 };
+use sisyphus::machine::{TEST_VERSION, VERSION};
 
 /// The name of a cluster whose founders are listed.
 const CLUSTER: &str = "simulated";
@@ -185,5 +187,38 @@ impl World {
             history: Default::default(),
             limits: Limits::default(),
         })
+    }
+
+    /// Returns true if the servers have etcd's flags.
+    pub(super) fn has_etcd_flags(&self) -> bool {
+        self.plan.deployment == Deployment::EtcdFlags
+    }
+
+    /// Returns the flags with which the node on a machine first started. They keep the URLs of that time.
+    pub(super) fn etcd_flags(&self, machine: NodeId, launch: LaunchSpec) -> MemberFlags {
+        let founders = self
+            .plan
+            .node_ids()
+            .map(|node| self.founder_launch(node).name);
+        let founders = founders.map(|name| (name.clone(), peer_url(&name).authority()));
+        MemberFlags {
+            name: launch.name,
+            client: address_of(machine).to_string(),
+            peers: launch.peers.unwrap_or_else(|| founders.collect()),
+            is_existing: !launch.join.is_empty(),
+            is_faulty: false,
+        }
+    }
+
+    /// Returns the newest cluster version that a process of `node` supports if it starts now.
+    pub(super) fn installed_version(&self, node: NodeId) -> u32 {
+        let machine = self.with_node(node, |state| state.machine);
+        let is_left =
+            (self.fleet.lock().upgraded.as_ref()).is_some_and(|it| !it.contains(&machine));
+        match self.plan.upgrade_ms {
+            Some(ms) if self.now_ms() >= ms => TEST_VERSION,
+            _ if self.plan.previous_version && is_left => VERSION - 1,
+            _ => VERSION,
+        }
     }
 }

@@ -19,7 +19,7 @@ use sisyphus::{
     wal::{WalError, intact_records},
 };
 
-use super::World;
+use super::inspections::Inspector;
 use crate::{
     disk::Drive,
     oracle::{RecoveryCheck, Violation},
@@ -46,34 +46,36 @@ enum ImageDamage {
     End,
 }
 
-impl World {
+impl Inspector {
     /// Takes images that the drive of `node` might hold after a power loss at this moment. A damaged or emptied
     /// drive is left out, because its contents are not determined.
     pub(super) fn take_crash_images(&self, node: NodeId) {
-        if self.plan.images == 0 || self.is_beyond() {
+        let world = &self.world.get();
+        if world.plan.images == 0 || world.is_beyond() {
             return;
         }
-        let drive = self.drive(node);
+        let drive = world.drive(node);
         let is_leaving =
-            self.fleet.lock().leaving.contains(&node) || self.kubernetes.is_removed_pod(node);
-        let is_determined = drive.damaged().is_empty() && !is_leaving && self.diverged().is_none();
+            world.fleet.lock().leaving.contains(&node) || world.kubernetes.is_removed_pod(node);
+        let is_determined =
+            drive.damaged().is_empty() && !is_leaving && world.falsifier.diverged().is_none();
         if !is_determined {
             return;
         }
         // A restored drive has contents that no event has reported before the first start.
-        if self.plan.cluster > 0 && self.progress(node).starts == 0 {
+        if world.plan.cluster > 0 && world.progress(node).starts == 0 {
             return;
         }
-        let shards = self.shards_on(node);
-        let monitor = self.monitor.lock();
+        let shards = world.shards_on(node);
+        let monitor = world.monitor.lock();
         let demand = |shard: &ShardId| (*shard, monitor.oracles.recovery_check(*shard, node));
-        let images = (1..=self.plan.images).map(|number| CrashImage {
+        let images = (1..=world.plan.images).map(|number| CrashImage {
             node,
             expected: shards.iter().map(demand).collect(),
             drive: drive.image(number),
             damage: None,
         });
-        let damaged = (0..LATEST_SECTORS.min(self.plan.images as usize)).map(|nth| {
+        let damaged = (0..LATEST_SECTORS.min(world.plan.images as usize)).map(|nth| {
             let drive = drive.image(0);
             drive.invert_latest(LOG_DIR, nth);
             CrashImage {
@@ -85,31 +87,33 @@ impl World {
         });
         let images = images.chain(damaged).collect();
         drop(monitor);
-        self.nemesis.recover_images(images, self.now_us());
+        world.nemesis.recover_images(images, world.now_us());
     }
 
     /// Takes an image of a node that has stopped gracefully, whose log is to lose its end.
     pub(super) fn take_shortened_image(&self, node: NodeId) {
-        if self.is_sound(node) && !self.is_beyond() {
+        let world = &self.world.get();
+        if world.is_sound(node) && !world.is_beyond() {
             let image = CrashImage {
                 node,
                 expected: Vec::new(),
-                drive: self.drive(node).image(0),
+                drive: world.drive(node).image(0),
                 damage: Some(ImageDamage::End),
             };
-            self.nemesis.recover_images(vec![image], self.now_us());
+            world.nemesis.recover_images(vec![image], world.now_us());
         }
     }
 
     /// Recovers an image, and reports what is missing.
     pub(super) async fn recover_image(self: Arc<Self>, image: CrashImage) {
+        let world = &self.world.get();
         let CrashImage {
             node,
             expected,
             drive,
             damage,
         } = image;
-        let limits = self.limits(node);
+        let limits = world.limits(node);
         let recovered = match damage {
             Some(ImageDamage::Sector) => recover_votes(drive.boot(), &limits, &expected).await,
             Some(ImageDamage::End) => notice_lost_end(drive.boot(), &limits).await,
@@ -117,7 +121,7 @@ impl World {
         };
         if let Err(why) = recovered {
             let what = format!("in a possible disk image of {node} after a power loss: {why}");
-            self.report(Violation::new("PROM", what));
+            world.report(Violation::new("PROM", what));
         }
     }
 }

@@ -19,7 +19,7 @@ const RESTART_PAUSE_US: u64 = 100_000;
 impl World {
     /// Empties the disk of `node`, which is down. Its operator replaces a node that cannot return by itself.
     pub(super) fn empty(&self, node: NodeId) {
-        let returns = self.can_return(node) && self.begin_change();
+        let returns = self.can_return(node) && self.operator.begin_change();
         self.wipe(node);
         if !returns {
             return self.retire(node);
@@ -98,7 +98,7 @@ impl World {
     pub(super) fn release_emptied(&self, node: NodeId) {
         self.release(node);
         if self.is_returning(node) && self.is_sole_founder(node) {
-            self.need_copy();
+            self.nemesis.need_copy();
         }
     }
 

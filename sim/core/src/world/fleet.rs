@@ -29,6 +29,7 @@ use crate::{
     server::PeerList,
     trace::EventSource,
 };
+use sisyphus::rng::Rng;
 
 /// The port of all machines for clients.
 pub(super) const CLIENT_PORT: u16 = 2_379;
@@ -65,12 +66,8 @@ pub(super) struct Fleet {
     pub occupants: BTreeMap<NodeId, NodeId>,
     /// The machine whose disk was emptied, until a member votes from there again.
     pub returning: Option<NodeId>,
-    /// Removed nodes whose machines are still on.
-    pub lingering: BTreeSet<NodeId>,
     /// The number of times that each machine has moved to another address.
     pub moves: BTreeMap<NodeId, u16>,
-    /// The only node of the run at whose address something else may answer, and true while it does.
-    pub impersonated: Option<(NodeId, bool)>,
     /// The nodes of a rival cluster, which the configurations of the founders list.
     pub rivals: Vec<InitialMember>,
     /// The machines that an operator has upgraded; `None` once every new process gets the present version.
@@ -306,5 +303,14 @@ impl World {
             .servers()
             .filter_map(|it| it.stale(SHARD).ok()?.slot_map());
         maps.max_by_key(SlotMap::shards)
+    }
+
+    /// Returns the members whose drives are sound, beginning with a random one.
+    pub(in crate::world) fn survivors(&self, rng: &mut Rng) -> Vec<NodeId> {
+        let mut nodes = self.node_ids();
+        let first = rng.below(nodes.len() as u64);
+        nodes.rotate_left(first as usize);
+        nodes.retain(|node| self.is_sound(*node) && !self.is_returning(*node));
+        nodes
     }
 }

@@ -13,9 +13,33 @@ use sisyphus::{
     types::{Index, NodeId, Term},
 };
 
+/// The beginning of a group, up to its first leader.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct GroupFounding {
+    /// The number of its first voters.
+    pub voters: usize,
+    /// The times at which replicas started, and that at which one became the first leader, in microseconds.
+    pub started_us: BTreeMap<NodeId, u64>,
+    pub led_us: Option<u64>,
+}
+
+impl GroupFounding {
+    /// Records an event of the replica on `node`.
+    pub fn observe(&mut self, now_us: u64, node: NodeId, event: &Event<'_>) {
+        match *event {
+            _ if self.led_us.is_some() => {}
+            Event::Restored { .. } => _ = self.started_us.insert(node, now_us),
+            Event::Members { membership } => self.voters = self.voters.max(membership.voters.len()),
+            Event::Leader { .. } => self.led_us = Some(now_us),
+            _ => {}
+        }
+    }
+}
+
 /// The known state of a group.
 #[derive(Debug, Default)]
 pub(crate) struct GroupRecord {
+    pub founding: GroupFounding,
     /// The leader of the highest term.
     leader: Option<(Term, NodeId)>,
     /// The last leader before that on another node.

@@ -7,6 +7,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use sisyphus::{
     gateway::SHARD,
     lsm,
@@ -16,7 +17,7 @@ use sisyphus::{
     types::{NodeId, ShardId},
 };
 
-use super::World;
+use super::WorldLink;
 use crate::{
     disk::Drive,
     draw::{Stream, draw},
@@ -82,7 +83,7 @@ pub(super) struct Sampler {
 }
 
 /// An image of a store that waits for its verification.
-pub(super) struct StoreImage {
+struct StoreImage {
     node: NodeId,
     shard: ShardId,
     drive: Drive,
@@ -130,13 +131,28 @@ impl Sampler {
     }
 }
 
-impl World {
+/// The inspector of a run.
+pub(crate) struct Inspector {
+    pub(in crate::world) world: WorldLink,
+    /// Images of stores that wait for their verification.
+    store_images: Mutex<Vec<StoreImage>>,
+}
+
+impl Inspector {
+    pub(in crate::world) fn new(world: WorldLink) -> Arc<Self> {
+        Arc::new(Inspector {
+            world,
+            store_images: Mutex::default(),
+        })
+    }
+
     /// Takes an image of a part of a node's disk.
     pub(super) fn take_image(&self, node: NodeId, shard: ShardId, part: DiskPart) {
+        let world = &self.world.get();
         match part {
             DiskPart::Log => self.take_crash_images(node),
-            DiskPart::Store if self.is_sound(node) => {
-                let drive = self.drive(node).image(STORE_IMAGE);
+            DiskPart::Store if world.is_sound(node) => {
+                let drive = world.drive(node).image(STORE_IMAGE);
                 self.store_images
                     .lock()
                     .push(StoreImage { node, shard, drive });
@@ -147,32 +163,35 @@ impl World {
 
     /// Inspects all nodes until the run ends. Runs on a machine that never fails.
     pub(super) async fn inspect_periodically(self: Arc<Self>) {
+        let world = &self.world.get();
         loop {
             tokio::time::sleep(Duration::from_millis(INTERVAL_MS)).await;
-            if self.has_failed() || self.is_beyond() {
+            if world.has_failed() || world.is_beyond() {
                 return;
             }
             if let Err(violation) = self.inspect().await {
-                self.report(violation);
+                world.report(violation);
             }
         }
     }
 
-    /// Checks the resources and the settings of all nodes, and verifies the images of stores taken since the last inspection.
+    /// Checks the resources and the settings of all nodes and the take-over of a split, and verifies the images of stores taken since the last inspection.
     pub(crate) async fn inspect(&self) -> OracleResult {
-        for node in self.node_ids() {
-            let Some(server) = self.server(node) else {
+        let world = &self.world.get();
+        for node in world.node_ids() {
+            let Some(server) = world.server(node) else {
                 continue;
             };
             for replica in &server.status().shards {
                 let used = self.resources(&server, replica);
-                self.ask_oracles(|oracles| oracles.check_resources(node, &used))?;
+                world.ask_oracles(|oracles| oracles.check_resources(node, &used))?;
             }
             self.check_successor(&server)?;
             if let Ok(reader) = server.stale(SHARD) {
-                self.ask_oracles(|oracles| oracles.check_settings(node, &reader))?;
+                world.ask_oracles(|oracles| oracles.check_settings(node, &reader))?;
             }
         }
+        world.check_take_over()?;
         let images = std::mem::take(&mut *self.store_images.lock());
         for StoreImage { node, shard, drive } in images {
             self.verify_files(node, shard, &drive, "if it lost power now")
@@ -183,6 +202,7 @@ impl World {
 
     /// Checks that a node which replaces a member does not hold all its replicas while a shard still counts on that member.
     fn check_successor(&self, server: &Node) -> OracleResult {
+        let world = &self.world.get();
         let node = server.id();
         let aim = |members: &Membership| members.learners.get(&node).copied();
         let known = (server.stale(SHARD).ok())
@@ -190,10 +210,10 @@ impl World {
         let Some(Aim::Replace(old)) = known else {
             return Ok(());
         };
-        let is_replacing = self.group(SHARD, |group| aim(&group.membership)) == known;
+        let is_replacing = world.group(SHARD, |group| aim(&group.membership)) == known;
         let is_ready = is_replacing && server.lacks_replicas(&[], Duration::MAX).is_none();
-        let has_old = |shard: &ShardId| self.group(*shard, |it| it.membership.is_voter(old));
-        match self.data_shards().into_iter().find(has_old) {
+        let has_old = |shard: &ShardId| world.group(*shard, |it| it.membership.is_voter(old));
+        match world.data_shards().into_iter().find(has_old) {
             Some(shard) if is_ready => {
                 let what =
                     format!("{node} is ready, but {old}, which it replaces, votes in {shard}");
@@ -204,13 +224,14 @@ impl World {
     }
 
     fn resources(&self, server: &Node, replica: &ShardStatus) -> Resources {
+        let world = &self.world.get();
         let node = server.id();
         let shard = replica.shard;
-        let drive = self.drive(node);
+        let drive = world.drive(node);
         let reader = server.stale(shard).ok();
         // The unused part of a value file is that of a replaced table, whose removal is pending.
         let unused = reader.as_ref().map_or(0, Reader::unused_value_bytes);
-        let groups = (0..=self.plan.shards).map(|number| self.plan.group(number));
+        let groups = (0..=world.plan.shards).map(|number| world.plan.group(number));
         let others = groups.filter(|other| *other != shard);
         let other_files = others.map(|other| drive.usage(&store_dir(other)).files);
         Resources {
@@ -228,10 +249,11 @@ impl World {
 
     /// Stops `node`, and verifies the files of its stores.
     pub(crate) async fn stop_and_verify(&self, node: NodeId) -> OracleResult {
-        let shards = self.shards_on(node);
-        self.stop(node);
+        let world = &self.world.get();
+        let shards = world.shards_on(node);
+        world.stop(node);
         for shard in shards {
-            self.verify_files(node, shard, self.drive(node), "in the end")
+            self.verify_files(node, shard, world.drive(node), "in the end")
                 .await?;
         }
         Ok(())
@@ -244,9 +266,10 @@ impl World {
         drive: &Drive,
         when: &str,
     ) -> OracleResult {
+        let world = &self.world.get();
         let report = lsm::verify(drive.boot(), &store_dir(shard)).await;
         let report = report.map_err(|error| unreadable(node, &error))?;
-        self.ask_oracles(|oracles| oracles.check_files(node, when, &report))
+        world.ask_oracles(|oracles| oracles.check_files(node, when, &report))
     }
 }
 

@@ -8,8 +8,9 @@
 //! Half of the machines whose nodes were removed stay on or are switched on once more. Those nodes must stop by
 //! themselves.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use serde_json::json;
 use sisyphus::{
     cluster::{AdminCommand, Roster},
@@ -21,7 +22,7 @@ use sisyphus::{
 };
 
 use super::{
-    World,
+    WorldLink,
     fleet::{LaunchSpec, votes},
     server,
 };
@@ -43,62 +44,81 @@ const WAKES: Stream = Stream::new("removed and switched on");
 /// The size beyond which an operator adds no node.
 const GROWN_NODES_MAX: usize = 12;
 
-impl World {
+/// The operator who changes the members, and upgrades them.
+pub(crate) struct MemberOperator {
+    pub(in crate::world) world: WorldLink,
+    /// Removed nodes whose machines are still on.
+    lingering: Mutex<BTreeSet<NodeId>>,
+}
+
+impl MemberOperator {
+    pub(in crate::world) fn new(world: WorldLink) -> Arc<Self> {
+        Arc::new(MemberOperator {
+            world,
+            lingering: Mutex::default(),
+        })
+    }
+
     /// Reserves the right to change the membership. Returns false if another change is in progress.
     pub(super) fn begin_change(&self) -> bool {
-        !std::mem::replace(&mut self.fleet.lock().is_changing, true)
+        let world = &self.world.get();
+        !std::mem::replace(&mut world.fleet.lock().is_changing, true)
     }
 
     /// Puts a node on a new machine in the place of `old`, whose data is unusable, as soon as no other change is in progress and if it
     /// is still a member then. Runs on a machine that never fails.
     pub(super) async fn replace(self: Arc<Self>, old: NodeId) {
-        if self.plan.deployment.chart().is_some() {
-            return self.kubernetes.replace_volume(old);
+        let world = &self.world.get();
+        if world.plan.deployment.chart().is_some() {
+            return world.kubernetes.replace_volume(old);
         }
-        let is_leaving = || self.fleet.lock().leaving.contains(&old);
-        self.until(|| !self.is_present(old) || !is_leaving() && self.begin_change())
+        let is_leaving = || world.fleet.lock().leaving.contains(&old);
+        world
+            .until(|| !world.is_present(old) || !is_leaving() && self.begin_change())
             .await;
-        if !self.is_present(old) {
+        if !world.is_present(old) {
             return;
         }
-        self.fleet.lock().leaving.insert(old);
+        world.fleet.lock().leaving.insert(old);
         let Some((new, launch)) = Box::pin(self.request_replacement(old)).await else {
             return;
         };
         {
-            let mut fleet = self.fleet.lock();
+            let mut fleet = world.fleet.lock();
             let slot = fleet.slots.iter().find(|(_, id)| **id == old);
             let slot = slot.map(|(slot, _)| *slot).expect("it had a slot");
             fleet.slots.insert(slot, new);
         }
-        self.note(
+        world.note(
             EventSource::World,
             "member-replaced",
             &[old.0, new.0],
             || json!({ "text": format!("{new} replaces {old}") }),
         );
         self.start_member(new, launch, false).await;
-        self.fleet.lock().leaving.remove(&old);
+        world.fleet.lock().leaving.remove(&old);
     }
 
     /// Adds a node, unless the cluster is too large for that. It becomes a voter, unless it is to stay a `learner`.
     pub(super) async fn grow(self: Arc<Self>, learner: bool) {
-        if self.node_ids().len() >= GROWN_NODES_MAX || !self.begin_change() {
+        let world = &self.world.get();
+        if world.node_ids().len() >= GROWN_NODES_MAX || !self.begin_change() {
             return;
         }
-        let name = format!("new-at-{}", self.now_us());
+        let name = format!("new-at-{}", world.now_us());
         let Some((new, launch)) = Box::pin(self.request_addition(name, learner)).await else {
             return;
         };
-        self.fleet.lock().slots.insert(new.0, new);
+        world.fleet.lock().slots.insert(new.0, new);
         let detail = || json!({ "text": format!("{new} is added") });
-        self.note(EventSource::World, "member-added", &[new.0], detail);
+        world.note(EventSource::World, "member-added", &[new.0], detail);
         self.start_member(new, launch, learner).await;
     }
 
     /// Requests a member in the place of `old`. Returns its id and its launch, or `None` if the run has no machine for it.
     async fn request_replacement(self: &Arc<Self>, old: NodeId) -> Option<(NodeId, LaunchSpec)> {
-        if self.has_etcd_flags() {
+        let world = &self.world.get();
+        if world.has_etcd_flags() {
             return self.replace_by_url(old).await;
         }
         let name = format!("replacement-of-{old}");
@@ -119,7 +139,8 @@ impl World {
         name: String,
         learner: bool,
     ) -> Option<(NodeId, LaunchSpec)> {
-        if self.has_etcd_flags() {
+        let world = &self.world.get();
+        if world.has_etcd_flags() {
             return self.add_by_url(name).await;
         }
         let order = AdminCommand::Add {
@@ -135,56 +156,60 @@ impl World {
 
     /// Starts a new member, and waits until it votes, or has started as a `learner`.
     async fn start_member(self: &Arc<Self>, new: NodeId, launch: LaunchSpec, learner: bool) {
-        let join = self.addresses_for(new);
-        server::start(self, new, LaunchSpec { join, ..launch });
+        let world = &self.world.get();
+        let join = world.addresses_for(new);
+        server::start(world, new, LaunchSpec { join, ..launch });
         // The leader promotes every other learner by itself.
-        if !learner && self.agreed_roster().membership.learners.get(&new) == Some(&Aim::Stay) {
+        if !learner && world.agreed_roster().membership.learners.get(&new) == Some(&Aim::Stay) {
             self.insist_on(&AdminCommand::Promote(new)).await;
         }
         // If a reply was lost, the node has joined a second time, in its own place.
         let is_done = |node| match learner {
-            true => self
+            true => world
                 .node_ids()
                 .into_iter()
-                .any(|other| self.knows_directory(other, node)),
-            false => self.rosters().iter().any(|roster| votes(roster, node)),
+                .any(|other| world.knows_directory(other, node)),
+            false => world.rosters().iter().any(|roster| votes(roster, node)),
         };
         // One whose disk is damaged meanwhile is replaced by the next change.
-        let is_unusable = |node| self.with_node(node, |it| it.unusable);
-        self.until(|| is_done(self.occupant(new)) || is_unusable(self.occupant(new)))
+        let is_unusable = |node| world.with_node(node, |it| it.unusable);
+        world
+            .until(|| is_done(world.occupant(new)) || is_unusable(world.occupant(new)))
             .await;
-        self.fleet.lock().is_changing = false;
+        world.fleet.lock().is_changing = false;
     }
 
     /// Returns whether the cluster can do without `node`.
     fn may_remove(&self, node: NodeId) -> bool {
-        let voters = &self.agreed_roster().membership.voters - &[node].into();
-        let impaired = &voters & &self.impaired();
-        self.is_present(node) && voters.len() > 1 && 2 * impaired.len() < voters.len()
+        let world = &self.world.get();
+        let voters = &world.agreed_roster().membership.voters - &[node].into();
+        let impaired = &voters & &world.impaired();
+        world.is_present(node) && voters.len() > 1 && 2 * impaired.len() < voters.len()
     }
 
     /// Removes `node`, if the cluster can do without it.
     pub(super) async fn shrink(self: Arc<Self>, node: NodeId) {
+        let world = &self.world.get();
         if !self.may_remove(node) || !self.begin_change() {
             return;
         }
-        self.fleet.lock().leaving.insert(node);
-        let is_known = self.is_known_everywhere(node);
+        world.fleet.lock().leaving.insert(node);
+        let is_known = world.is_known_everywhere(node);
         self.insist_on_removal(node).await;
-        self.fleet.lock().slots.retain(|_, id| *id != node);
+        world.fleet.lock().slots.retain(|_, id| *id != node);
         let detail = || json!({ "text": format!("{node} is removed") });
-        self.note(EventSource::World, "member-removed", &[node.0], detail);
-        let lingers = draw(self.plan.seed, LINGERS, node.0).chance(0.5);
+        world.note(EventSource::World, "member-removed", &[node.0], detail);
+        let lingers = draw(world.plan.seed, LINGERS, node.0).chance(0.5);
         // Its machine may have returned as another member meanwhile.
-        if !lingers && self.successor(node) == node {
-            self.hold_down(node);
+        if !lingers && world.successor(node) == node {
+            world.hold_down(node);
         }
-        if self.has_etcd_flags() && is_known {
+        if world.has_etcd_flags() && is_known {
             Box::pin(self.start_removed_wrongly(node)).await;
         }
-        let mut fleet = self.fleet.lock();
+        let mut fleet = world.fleet.lock();
         if lingers {
-            fleet.lingering.insert(node);
+            self.lingering.lock().insert(node);
         }
         fleet.leaving.remove(&node);
         fleet.is_changing = false;
@@ -193,88 +218,98 @@ impl World {
     /// Repeats the removal of `node` until it is done. A machine that is lost meanwhile is replaced first, as the refusals advise:
     /// the replicas of `node` may have no other place to go.
     async fn insist_on_removal(&self, node: NodeId) {
+        let world = &self.world.get();
         let is_other_lost = || {
-            let mut others = self.node_ids().into_iter().filter(|other| *other != node);
-            others.any(|other| self.with_node(other, |it| it.unusable))
+            let mut others = world.node_ids().into_iter().filter(|other| *other != node);
+            others.any(|other| world.with_node(other, |it| it.unusable))
         };
         let order = AdminCommand::Remove(node);
         loop {
             select! {
                 biased;
                 () = self.insist_on(&order) => return,
-                () = self.until(is_other_lost) => self.fleet.lock().is_changing = false,
+                () = world.until(is_other_lost) => world.fleet.lock().is_changing = false,
             }
-            self.until(|| !is_other_lost() && self.begin_change()).await;
+            world
+                .until(|| !is_other_lost() && self.begin_change())
+                .await;
         }
     }
 
     /// Restarts half of the removed nodes whose machines are on.
     pub(crate) fn restart_removed(&self) {
-        let lingering = self.fleet.lock().lingering.clone();
+        let world = &self.world.get();
+        let lingering = self.lingering.lock().clone();
         for node in lingering {
-            if draw(self.plan.seed, WAKES, node.0).chance(0.5) {
-                self.restart_after(node, || {});
+            if draw(world.plan.seed, WAKES, node.0).chance(0.5) {
+                world.restart_after(node, || {});
             }
         }
     }
 
     /// Waits until all removed nodes have stopped, by themselves or because a member told them (thesis §4.2.3).
     pub(crate) async fn await_removed(&self, deadline: u64) -> Result<(), Violation> {
-        let lingering = self.fleet.lock().lingering.clone();
+        let world = &self.world.get();
+        let lingering = self.lingering.lock().clone();
         for node in lingering {
-            self.await_owed(
-                deadline,
-                format!("the removed node {node} does not stop"),
-                || !self.runs_on(node),
-            )
-            .await?;
+            world
+                .await_owed(
+                    deadline,
+                    format!("the removed node {node} does not stop"),
+                    || !self.runs_on(node),
+                )
+                .await?;
         }
         Ok(())
     }
 
     /// Returns whether a removed node runs although its drive is sound and it knows a member that would tell it.
     fn runs_on(&self, node: NodeId) -> bool {
-        let Some(server) = self.server(node).filter(|_| self.is_sound(node)) else {
+        let world = &self.world.get();
+        let Some(server) = world.server(node).filter(|_| world.is_sound(node)) else {
             return false;
         };
         let roster = server.roster(SHARD).map(|roster| roster.borrow().clone());
         let members = roster.map_or_else(|_| Default::default(), |roster| roster.members);
-        let present = self.node_ids();
+        let present = world.node_ids();
         let mut known = present.iter().filter_map(|other| members.get(*other));
         let knows_member =
-            known.any(|member| member.client.is_some() || !self.has_moved(member.id));
+            known.any(|member| member.client.is_some() || !world.has_moved(member.id));
         server.status().failure.is_none() && knows_member
     }
 
     /// Transfers the leadership to `node`, if the first server that is asked can do that.
     pub(super) async fn transfer_leadership(self: Arc<Self>, node: NodeId) {
+        let world = &self.world.get();
         let order = AdminCommand::Lead(Some(node));
-        if let Some(node) = self.node_ids().first() {
+        if let Some(node) = world.node_ids().first() {
             self.send_command(*node, &order).await;
         }
     }
 
     /// Asks `node` to transfer its leadership, as before a shutdown.
     pub(super) fn resign(&self, node: NodeId) {
-        if let Some(server) = self.server(node) {
+        let world = &self.world.get();
+        if let Some(server) = world.server(node) {
             madsim::task::spawn(async move { server.step_down().await });
         }
     }
 
     /// Requests a new member. Returns its id, or `None` if the run has no machine for that id.
     pub(super) async fn create_member(&self, order: &AdminCommand, name: &str) -> Option<NodeId> {
+        let world = &self.world.get();
         self.insist_on(order).await;
         let url = peer_url(name);
-        let members = self.agreed_roster().members;
+        let members = world.agreed_roster().members;
         let new = members.iter().find(|it| it.peer.as_ref() == Some(&url))?.id;
         // A cluster that has lost writes may assign an id again.
-        if self.is_beyond() && self.nodes.lock().contains_key(&new) {
+        if world.is_beyond() && world.nodes.lock().contains_key(&new) {
             return None;
         }
-        if !self.drives.contains_key(&new) {
+        if !world.drives.contains_key(&new) {
             let what =
                 format!("the member {name:?} got the id {new}, for which there is no machine");
-            self.report(Violation::new("LIVE", what));
+            world.report(Violation::new("LIVE", what));
             return None;
         }
         Some(new)
@@ -282,10 +317,12 @@ impl World {
 
     /// Repeats an admin command until some server has carried it out.
     pub(super) async fn insist_on(&self, order: &AdminCommand) {
-        let is_carried_out = || order.is_fulfilled(&self.agreed_roster());
+        let world = &self.world.get();
+        let is_carried_out = || order.is_fulfilled(&world.agreed_roster());
         let attempt = |number, node| async move {
             // The reply to an earlier attempt may have been lost. A lost learner never catches up.
-            if is_carried_out() || matches!(order, AdminCommand::Promote(id) if self.is_lost(*id)) {
+            if is_carried_out() || matches!(order, AdminCommand::Promote(id) if world.is_lost(*id))
+            {
                 return Some(());
             }
             let result = self.send_command(node, &self.as_listed(order)).await;
@@ -295,19 +332,20 @@ impl World {
             {
                 let what =
                     format!("`{order}` is reported as rejected, but was carried out: {error}");
-                self.report(Violation::new("XO", what));
+                world.report(Violation::new("XO", what));
             }
             None
         };
-        self.at_each_node(attempt).await;
+        world.at_each_node(attempt).await;
     }
 
     /// Returns a replacement with the id under which the lost machine is listed now. Its node may have joined once more, unanswered.
     fn as_listed(&self, order: &AdminCommand) -> AdminCommand {
+        let world = &self.world.get();
         let mut order = order.clone();
-        let members = self.agreed_roster().members;
+        let members = world.agreed_roster().members;
         if let AdminCommand::Replace { old, .. } = &mut order {
-            let name = self.with_node(*old, |state| state.launch.name.clone());
+            let name = world.with_node(*old, |state| state.launch.name.clone());
             *old = members
                 .iter()
                 .find(|it| it.name == name)
@@ -322,11 +360,13 @@ impl World {
         node: NodeId,
         order: &AdminCommand,
     ) -> Option<Result<Roster, RequestError>> {
+        let world = &self.world.get();
         let order = order.clone();
-        self.ask_gateway(node, COMMAND_TIMEOUT, |gateway, context| async move {
-            gateway.admin(&order, &context).await
-        })
-        .await
+        world
+            .ask_gateway(node, COMMAND_TIMEOUT, |gateway, context| async move {
+                gateway.admin(&order, &context).await
+            })
+            .await
     }
 }
 

@@ -35,8 +35,9 @@
 //! * [`waiting`]: polls, and the retries of requests.
 //! * [`outcome`]: the result of a run, and the record that the shrinker needs.
 //!
-//! [`kubernetes`], [`backups`], [`shards`] and [`redis`] are *actors*: each owns its state, and acts on the world as an operator or a
-//! client would. The world calls an actor, and never looks into it.
+//! [`World`] has the machines, their processes and the record of the run. All that acts on them is an *actor*, a field of it with
+//! a type and a state of its own: the nemesis, the inspector, the clients, the operators, the outsiders and the disasters. The
+//! checks after the faults belong to the [judge](crate::scenario), which the world does not know.
 //!
 //! Everything runs on one thread, on madsim's virtual time. No lock is held while the product is called, except the
 //! monitor's, and the monitor never calls the product.
@@ -78,50 +79,45 @@ pub use outcome::{FaultStart, Notes, OperationCounts, OperationStart, RunOutcome
 
 use std::{
     collections::BTreeMap,
-    pin::Pin,
     sync::{Arc, Weak},
     time::Duration,
 };
 
 use madsim::{
     runtime::{Handle, NodeHandle},
-    task::{JoinHandle, NodeId as SimNode},
+    task::NodeId as SimNode,
     time::TimeHandle,
 };
 use parking_lot::Mutex;
-use sisyphus::{env::Clock, gateway::Gateway, node::Node, types::NodeId};
+use sisyphus::{env::Clock, gateway::Gateway, node::Node, rng::Rng, types::NodeId};
 use sisyphus_checker::history::Recorder;
 
 pub(crate) use self::{
-    api_client::{ApiClient, ApiState},
+    api_client::{ApiClient, LAST_WAY, last_operation},
     disasters::WHOLE_CLUSTER,
     nemesis::NO_FAULT,
     redis::StringClient,
-    waiting::POLL,
+    waiting::{POLL, replicas},
 };
 use self::{
     fleet::{Fleet, machine_ids},
-    inspections::StoreImage,
     monitor::Monitor,
-    nemesis::Nemesis,
+    nemesis::{BurstClient, Nemesis},
     processes::ManagedNode,
-    triggers::StateTriggers,
 };
 use crate::{
     disk::Drive,
-    draw::Seed,
+    draw::{Seed, Stream, draw},
     net::SimNet,
     oracle::{Oracles, Violation},
     plan::Plan,
     trace::EventSource,
 };
 
-/// Creates the client with this number, which runs so many operations without a pause. The world does not know
-/// the type of clients.
-pub(crate) type BurstClient =
-    fn(Arc<World>, u64, u64) -> Pin<Box<dyn Future<Output = ()> + Send + 'static>>;
+/// The decisions of an operator who handles a fault.
+const OPERATOR: Stream = Stream::new("operator");
 
-/// The state of one run. All its tasks share it.
+/// The machines of one run, its record, and its actors. All its tasks share it.
 pub(crate) struct World {
     pub plan: Plan,
     /// The seed of all draws during the run.
@@ -137,24 +133,22 @@ pub(crate) struct World {
     drives: BTreeMap<NodeId, Drive>,
     monitor: Mutex<Monitor>,
     nodes: Mutex<BTreeMap<NodeId, ManagedNode>>,
-    nemesis: Nemesis,
-    state_triggers: StateTriggers,
     fleet: Mutex<Fleet>,
-    /// Images of stores that wait for their inspection.
-    store_images: Mutex<Vec<StoreImage>>,
     /// The record of the run, shared with the caller.
     notes: Notes,
-    burst_client: BurstClient,
-    /// The state of the clients of the whole API.
-    pub api: ApiState,
+    /// Simulated machines other than servers: they never fail, and are stopped at the end.
+    helpers: Mutex<Vec<SimNode>>,
+    pub nemesis: Arc<Nemesis>,
+    pub inspector: Arc<inspections::Inspector>,
+    pub api: Arc<api_client::ApiCalls>,
     pub redis: redis::RedisClients,
+    pub operator: Arc<membership::MemberOperator>,
     pub shards: Arc<shards::ShardOperators>,
     pub backups: Arc<backups::Backups>,
     pub kubernetes: Arc<kubernetes::Kubernetes>,
-    disasters: disasters::Disasters,
-    bursts: Mutex<Bursts>,
-    /// Simulated machines other than servers: they never fail, and are stopped at the end.
-    helpers: Mutex<Vec<SimNode>>,
+    pub outsiders: Arc<outsiders::Outsiders>,
+    pub falsifier: Arc<disasters::Falsifier>,
+    pub disasters: Arc<disasters::Disasters>,
 }
 
 /// The way from an actor to the world that owns it.
@@ -165,15 +159,6 @@ impl WorldLink {
     fn get(&self) -> Arc<World> {
         self.0.upgrade().expect("actors end before their world")
     }
-}
-
-/// Clients that a fault of the kind `burst` started.
-#[derive(Default)]
-struct Bursts {
-    /// The number of clients so far, finished ones included: each has a machine of its own.
-    count: u64,
-    /// The clients whose tasks have not been joined.
-    tasks: Vec<JoinHandle<()>>,
 }
 
 impl World {
@@ -216,18 +201,18 @@ impl World {
                 fleet: Mutex::new(Fleet::founders(plan.node_ids())),
                 monitor: Mutex::new(Monitor::new(&plan, notes.lines.clone(), oracles)),
                 nodes: Mutex::default(),
-                api: ApiState::default(),
+                api: api_client::ApiCalls::new(link.clone()),
                 redis: redis::RedisClients::new(link.clone(), &plan),
                 shards: shards::ShardOperators::new(link.clone()),
                 backups: backups::Backups::new(link.clone()),
-                disasters: disasters::Disasters::default(),
+                disasters: disasters::Disasters::new(link.clone()),
+                falsifier: disasters::Falsifier::new(link.clone()),
+                outsiders: outsiders::Outsiders::new(link.clone()),
+                operator: membership::MemberOperator::new(link.clone()),
+                inspector: inspections::Inspector::new(link.clone()),
+                nemesis: Nemesis::new(link.clone(), &plan, burst_client),
                 kubernetes: kubernetes::Kubernetes::new(link),
-                bursts: Mutex::default(),
-                burst_client,
                 helpers: Mutex::default(),
-                nemesis: Nemesis::new(&plan),
-                state_triggers: StateTriggers::new(&plan),
-                store_images: Mutex::default(),
                 notes,
                 plan,
                 seed,
@@ -247,8 +232,8 @@ impl World {
     fn start_background(self: &Arc<Self>) {
         let background = self.helper("world", [10, 0, 2, 1]);
         background.spawn(self.net.clone().pump());
-        background.spawn(self.clone().run_nemesis());
-        background.spawn(self.clone().inspect_periodically());
+        background.spawn(self.nemesis.clone().run());
+        background.spawn(self.inspector.clone().inspect_periodically());
     }
 
     /// Returns the microseconds since the run began.
@@ -328,14 +313,6 @@ impl World {
         machine
     }
 
-    /// Waits for the clients of all bursts.
-    pub(crate) async fn join_bursts(&self) {
-        let clients = std::mem::take(&mut self.bursts.lock().tasks);
-        for client in clients {
-            let _ = client.await;
-        }
-    }
-
     /// Ends all tasks, and waits until they are dropped. A sleeping task holds its timer and the timer holds
     /// the task, so the whole world would stay in memory.
     pub(crate) async fn shut_down(&self) {
@@ -350,7 +327,7 @@ impl World {
     /// No fault waits for an event or a condition any more.
     fn disarm_triggers(&self) {
         self.monitor.lock().triggers.disarm();
-        self.state_triggers.disarm();
+        self.nemesis.state_triggers.disarm();
     }
 
     /// Returns the running process of `node`, or `None` until it serves.
@@ -374,5 +351,10 @@ impl World {
     /// Returns the clock of `node`, or `None` while it is down.
     fn clock(&self, node: NodeId) -> Option<Clock> {
         self.nodes.lock().get(&node)?.clock.clone()
+    }
+
+    /// Returns the random numbers of the operator who handles the fault with this index.
+    pub(in crate::world) fn operator_rng(&self, index: usize) -> Rng {
+        draw(self.seed.get(), OPERATOR, self.plan.salt(index))
     }
 }

@@ -22,6 +22,7 @@ use super::{
     outcome::OperationCounts,
     triggers::{EventTriggers, events_of_disk, events_of_replica},
 };
+use crate::oracle::ablation::counted;
 use crate::{
     coverage::{self, StateTransition, WRITES_LOST},
     disk::{DiskEvent, Hook},
@@ -34,6 +35,8 @@ use crate::{
     rare,
     trace::{EventSource, Journal, Lines, ReplicaEvent},
 };
+use bytes::Bytes;
+use sisyphus_checker::history::History;
 
 /// The oracles that first see a loss of writes: a leader lacks them, or has a term that another one has had.
 const SIGNS_OF_LOSS: [&str; 2] = ["LC", "ELS"];
@@ -116,7 +119,9 @@ impl Monitor {
         };
         let source = EventSource::Node(node);
         (self.journal).note(now_us, source, told.kind, &told.numbers, detail);
-        self.groups.entry(shard).or_default().observe(node, event);
+        let group = self.groups.entry(shard).or_default();
+        group.founding.observe(now_us, node, event);
+        group.observe(node, event);
         self.rare.event(node, shard, event);
         match *event {
             Event::Restored { applied, .. } if shard == SHARD && applied.index > 0 => {
@@ -228,7 +233,7 @@ pub(super) fn disk_hook(world: Weak<World>, machine: NodeId) -> Hook {
         let node = world.occupant(machine);
         let triggered = world.monitor.lock().disk_event(now, node, event, path);
         for fault in triggered {
-            world.inject(fault, Some(node));
+            world.nemesis.inject(fault, Some(node));
         }
     })
 }
@@ -238,7 +243,7 @@ impl World {
     pub(super) fn count_event(&self, node: NodeId, event: NodeEvent) {
         let triggered = (self.monitor.lock().triggers).count(self.now_us(), node, event);
         for fault in triggered {
-            self.inject(fault, Some(node));
+            self.nemesis.inject(fault, Some(node));
         }
     }
 
@@ -363,5 +368,13 @@ impl World {
     /// Returns the first violation.
     pub(crate) fn violation(&self) -> Option<Violation> {
         self.monitor.lock().violation.clone()
+    }
+
+    /// Checks the complete history of the clients; `last` is the result of the final reads.
+    pub(crate) fn check_history(&self, last: &BTreeMap<Bytes, Option<Revision>>) -> OracleResult {
+        counted(self.ask_oracles(|oracles| oracles.check_rejected()))?;
+        let history = History::pair(self.client_events());
+        let history = history.map_err(|error| Violation::new("LIN", error.to_string()))?;
+        self.ask_oracles(|oracles| oracles.check_history(&history, last))
     }
 }

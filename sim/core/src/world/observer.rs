@@ -210,10 +210,10 @@ impl Observer for ProcessObserver {
             (triggered, monitor.sampler.selects(seed, &event))
         };
         if let Some(part) = inspected {
-            world.take_image(node, shard, part);
+            world.inspector.take_image(node, shard, part);
         }
         for fault in triggered {
-            world.inject(fault, Some(node));
+            world.nemesis.inject(fault, Some(node));
         }
     }
 }

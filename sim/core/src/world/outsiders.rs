@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use sisyphus::{
     cluster::Directory,
     config::{Advertise, Config, InitialMember},
@@ -21,7 +22,7 @@ use sisyphus::{
 };
 use tokio::time::{sleep, timeout};
 
-use super::{World, processes::ManagedNode};
+use super::{WorldLink, processes::ManagedNode};
 use crate::{
     disk::Drive,
     draw::{Stream, draw},
@@ -73,20 +74,35 @@ fn placed(mut config: Config, member: &InitialMember) -> Config {
     config
 }
 
-impl World {
+/// The outsiders and the strangers of a run.
+pub(crate) struct Outsiders {
+    pub(in crate::world) world: WorldLink,
+    /// The only node at whose address something else may answer, and true while it does.
+    pub(super) impersonated: Mutex<Option<(NodeId, bool)>>,
+}
+
+impl Outsiders {
+    pub(in crate::world) fn new(world: WorldLink) -> Arc<Self> {
+        Arc::new(Outsiders {
+            world,
+            impersonated: Mutex::default(),
+        })
+    }
+
     /// Creates a group of outsiders, which a violation calls `description`. They reach no node while `is_apart` is set.
-    pub(super) fn outsiders(
+    pub(super) fn group(
         self: &Arc<Self>,
         description: String,
         is_apart: Arc<AtomicBool>,
     ) -> Arc<LocalPeers> {
-        let world = Arc::downgrade(self);
+        let world = &self.world.get();
+        let world = Arc::downgrade(world);
         LocalPeers::calling(move |sender, to| {
             if let Some(world) = world
                 .upgrade()
                 .filter(|world| !is_apart.load(Ordering::Relaxed) && world.is_called(sender, to))
             {
-                world.call_from_outside(sender, to, &description);
+                world.outsiders.call_from_outside(sender, to, &description);
             }
         })
     }
@@ -98,17 +114,18 @@ impl World {
         to: NodeId,
         description: &str,
     ) -> Option<()> {
+        let world = &self.world.get();
         // A removed node may never have learned the directories of the others.
-        let is_member = self.is_present(to) && self.progress(to).applied > 0;
-        self.server(to).filter(|_| is_member)?;
-        let receiver = self.with_node(to, |state| state.directory.clone())?;
-        let is_unwritten = self.ask_oracles(|oracles| oracles.revision_applied()) <= 1;
-        let seems_wiped = is_unwritten && self.node_ids() == [to];
-        self.with_node(to, |state| state.seemed_wiped |= seems_wiped);
+        let is_member = world.is_present(to) && world.progress(to).applied > 0;
+        world.server(to).filter(|_| is_member)?;
+        let receiver = world.with_node(to, |state| state.directory.clone())?;
+        let is_unwritten = world.ask_oracles(|oracles| oracles.revision_applied()) <= 1;
+        let seems_wiped = is_unwritten && world.node_ids() == [to];
+        world.with_node(to, |state| state.seemed_wiped |= seems_wiped);
         match open_stream(sender, to, &receiver) {
             Ok(stream) => {
                 let what = format!("{to} takes {description} for its peer {}", stream.from());
-                self.report(Violation::new("IDEN", what));
+                world.report(Violation::new("IDEN", what));
             }
             Err(refused) => sender.record_rejection(to, refused),
         }
@@ -123,25 +140,27 @@ impl World {
         [node, to]: [NodeId; 2],
         moved: &[InitialMember],
     ) {
-        let members = self.agreed_roster().members;
+        let world = &self.world.get();
+        let members = world.agreed_roster().members;
         let name = members.get(to).map(|member| &member.name);
         if moved.iter().any(|member| Some(&member.name) == name) {
             let what =
                 format!("a copy of {node} calls {to}, which its configuration places elsewhere");
-            return self.report(Violation::new("IDEN", what));
+            return world.report(Violation::new("IDEN", what));
         }
         let heard_us = |state: &mut ManagedNode| state.introduced_us.get(&node).copied();
-        if (self.with_node(to, heard_us)).is_some_and(|us| self.now_us() < us + HEARD_US) {
+        if (world.with_node(to, heard_us)).is_some_and(|us| world.now_us() < us + HEARD_US) {
             self.call_from_outside(sender, to, "a copy of a running member");
         }
     }
 
     /// Creates the group of the clone of `node`, whose configuration has `moved` these members.
     fn clone_group(self: &Arc<Self>, node: NodeId, moved: Vec<InitialMember>) -> Arc<LocalPeers> {
-        let world = Arc::downgrade(self);
+        let world = &self.world.get();
+        let world = Arc::downgrade(world);
         LocalPeers::calling(move |sender, to| {
             if let Some(world) = world.upgrade().filter(|world| world.is_called(sender, to)) {
-                world.call_from_clone(sender, [node, to], &moved);
+                world.outsiders.call_from_clone(sender, [node, to], &moved);
             }
         })
     }
@@ -152,33 +171,35 @@ impl World {
         node: NodeId,
         mut rng: Rng,
     ) -> OracleResult {
-        self.tell("clone-started", || format!("a copy of {node} starts"));
-        let copy = self.drive(node).image(rng.next_u64());
-        let config = placed(self.config(node), &outside(node));
+        let world = &self.world.get();
+        world.tell("clone-started", || format!("a copy of {node} starts"));
+        let copy = world.drive(node).image(rng.next_u64());
+        let config = placed(world.config(node), &outside(node));
         let outsiders = self.clone_group(node, Vec::new());
         let Ok(clone) = outsiders.start(config.into(), &copy, rng).await else {
             return Ok(());
         };
-        let deadline = self.deadline() + CLONE_PATIENCE_US;
+        let deadline = world.deadline() + CLONE_PATIENCE_US;
         while clone.host.status().failure.is_none() {
             let what = format!("a copy of {node} keeps running beside it");
-            self.pause_until(deadline, || Violation::new("IDEN", what))
+            world
+                .pause_until(deadline, || Violation::new("IDEN", what))
                 .await?;
         }
         let reason = clone.host.failure().typed_reason();
         if reason.is_some_and(|it| it.cause == FailureCause::SecondProcess) {
-            self.saw("the copy of a running member exited");
+            world.saw("the copy of a running member exited");
         }
         Ok(())
     }
 
     /// Starts a second process of `node` on a copy of its directory, once the peers know the original again.
-    pub(super) fn start_clone(self: &Arc<Self>, index: usize, node: NodeId, copy: Drive) {
-        let world = self.clone();
+    pub(super) fn start_clone(self: Arc<Self>, index: usize, node: NodeId, copy: Drive) {
         madsim::task::spawn(as_process(async move {
+            let world = &self.world.get();
             sleep(CLONE_TIME).await;
             // Without an original that answers, the clone is the member.
-            if world.server(node).is_none() || world.is_healed() {
+            if world.server(node).is_none() || world.nemesis.is_healed() {
                 return;
             }
             world.tell("clone-started", || format!("a copy of {node} starts"));
@@ -191,12 +212,12 @@ impl World {
                 }
                 moved.clone_from(&config.members);
             }
-            let outsiders = world.clone_group(node, moved);
+            let outsiders = self.clone_group(node, moved);
             // It may refuse to start.
             let _clone = outsiders.start(config.into(), &copy, rng).await;
             let incarnation = world.incarnation(node);
             let runs_on = async {
-                while world.is_alive(node, incarnation) && !world.is_healed() {
+                while world.is_alive(node, incarnation) && !world.nemesis.is_healed() {
                     sleep(POLL).await;
                 }
             };
@@ -206,18 +227,19 @@ impl World {
 
     /// Runs a cluster of three that has a member with the id and the address of `node`, and then loses that member.
     pub(super) async fn run_foreign_cluster(self: Arc<Self>, index: usize, node: NodeId) {
+        let world = &self.world.get();
         let others = (1..=3).map(NodeId).filter(|id| *id != node).take(2);
         let mut members = Vec::from_iter([node].into_iter().chain(others).map(outside));
-        members[0].peer = self.listening_url(node).authority();
+        members[0].peer = world.listening_url(node).authority();
         let is_apart = Arc::new(AtomicBool::new(true));
-        let outsiders = self.outsiders("a node of another cluster".to_owned(), is_apart.clone());
+        let outsiders = self.group("a node of another cluster".to_owned(), is_apart.clone());
         let Some(mut servers) = self.bootstrap_outside(&outsiders, index, &members, 0).await else {
             return;
         };
         servers.remove(0).host.stop();
         outsiders.remove(node);
         is_apart.store(false, Ordering::Relaxed);
-        self.tell("foreign-cluster", || {
+        world.tell("foreign-cluster", || {
             format!("another cluster calls {node}")
         });
         sleep(CALLING_TIME).await;
@@ -226,39 +248,41 @@ impl World {
     /// Runs a cluster whose configuration lists the founders and more new nodes, which bootstrap it without them. The founders
     /// then restart with that list.
     pub(super) async fn run_rival_cluster(self: Arc<Self>, index: usize) {
-        let founders = self.plan.nodes;
-        let is_known = |node| self.knows_directory(node, node) && self.is_known_everywhere(node);
-        while !self.plan.node_ids().all(is_known) {
-            if self.is_healed() {
+        let world = &self.world.get();
+        let founders = world.plan.nodes;
+        let is_known = |node| world.knows_directory(node, node) && world.is_known_everywhere(node);
+        while !world.plan.node_ids().all(is_known) {
+            if world.nemesis.is_healed() {
                 return;
             }
             sleep(POLL).await;
         }
         let mut members = Vec::from_iter((1..=2 * founders + 1).map(NodeId).map(outside));
         for founder in &mut members[..founders as usize] {
-            founder.peer = self.listening_url(founder.id).authority();
+            founder.peer = world.listening_url(founder.id).authority();
         }
         let is_apart = Arc::new(AtomicBool::new(true));
-        let outsiders = self.outsiders("a node of a rival cluster".to_owned(), is_apart.clone());
+        let outsiders = self.group("a node of a rival cluster".to_owned(), is_apart.clone());
         let formed = self.bootstrap_outside(&outsiders, index, &members, founders as usize);
-        let Some(_servers) = formed.await.filter(|_| !self.is_healed()) else {
+        let Some(_servers) = formed.await.filter(|_| !world.nemesis.is_healed()) else {
             return;
         };
-        self.tell("foreign-cluster", || {
+        world.tell("foreign-cluster", || {
             "a rival cluster calls the founders".to_owned()
         });
-        self.fleet.lock().rivals = members.split_off(founders as usize);
-        for node in self.plan.node_ids() {
-            self.restart_after(node, || {});
+        world.fleet.lock().rivals = members.split_off(founders as usize);
+        for node in world.plan.node_ids() {
+            world.restart_after(node, || {});
         }
         is_apart.store(false, Ordering::Relaxed);
-        self.saw("a rival cluster called the founders");
+        world.saw("a rival cluster called the founders");
         sleep(CALLING_TIME).await;
     }
 
     /// Bootstraps two clusters of one name, from a list of three and a list of five, in each of which a node of the other one
     /// has never started. Checks that those two nodes refuse each other.
     pub(super) async fn divide_founders(self: Arc<Self>, index: usize) {
+        let world = &self.world.get();
         let short = [3, 1, 2].map(NodeId).map(outside);
         let long = [1, 2, 3, 4, 5].map(NodeId).map(outside);
         let groups = [LocalPeers::isolated(), LocalPeers::isolated()];
@@ -274,7 +298,7 @@ impl World {
         for (sender, to, receiver) in [(&one, NodeId(3), &three), (&three, NodeId(1), &one)] {
             if open_stream(sender, to, receiver).is_ok() {
                 let what = format!("{to} accepts a founder of a second cluster of the same name");
-                self.report(Violation::new("IDEN", what));
+                world.report(Violation::new("IDEN", what));
             }
         }
     }
@@ -288,17 +312,18 @@ impl World {
         members: &[InitialMember],
         absent: usize,
     ) -> Option<Vec<AssembledNode>> {
-        let mut rng = draw(self.seed.get(), OUTSIDERS, self.plan.salt(index));
+        let world = &self.world.get();
+        let mut rng = draw(world.seed.get(), OUTSIDERS, world.plan.salt(index));
         let mut servers = Vec::new();
         for member in &members[absent..] {
             let config = Config {
                 node: member.id,
                 name: Some(member.name.clone()),
                 members: members.to_vec(),
-                ..self.founder_config(NodeId(1))
+                ..world.founder_config(NodeId(1))
             };
             let hook = Arc::new(|_, _: &str| {});
-            let drive = Drive::new(rng.next_u64(), member.id, self.plan.disk, hook);
+            let drive = Drive::new(rng.next_u64(), member.id, world.plan.disk, hook);
             let line = placed(config, member).into();
             servers.push(
                 outsiders

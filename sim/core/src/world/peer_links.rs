@@ -49,7 +49,7 @@ impl World {
     /// Returns true if the streams of processes that have ended stay open, which delays their successors.
     fn do_streams_linger(&self) -> bool {
         let may_linger = self.plan.buggify && self.plan.deployment == Deployment::Listed;
-        may_linger && !self.is_healed() && !self.is_copy_needed()
+        may_linger && !self.nemesis.is_healed() && !self.nemesis.is_copy_needed()
     }
 }
 
@@ -61,7 +61,7 @@ impl Transport for PeerSender {
         if !world.is_called(&self.directory, to) {
             return;
         }
-        match world.is_impersonated(to, &self.directory) {
+        match world.outsiders.is_impersonated(to, &self.directory) {
             true => self.directory.rejected_by(to, "you were removed"),
             false => self.port.send(to, lane, frame),
         }
@@ -89,7 +89,7 @@ impl Inbound for PeerReceiver {
                 if frame.is_empty() {
                     let now_us = world.now_us();
                     world.with_node(self.node, |state| state.introduced_us.insert(from, now_us));
-                } else if !world.is_shard_cut([from, self.node], &frame) {
+                } else if !world.nemesis.is_shard_cut([from, self.node], &frame) {
                     self.server.deliver(from, frame);
                 }
             }

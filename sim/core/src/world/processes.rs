@@ -362,10 +362,28 @@ impl World {
         if closed_us.is_some_and(|us| self.now_us() < us + CLOSE_US)
             && server.is_some_and(|it| it.failure().reason().is_none())
         {
-            self.take_shortened_image(node);
+            self.inspector.take_shortened_image(node);
         }
         self.saw("a node stopped gracefully");
         self.with_node(node, |state| state.has_obeyed_signal = true);
         self.stop(node);
+    }
+
+    /// Returns the services of `node`, or `None` while it accepts no clients.
+    pub(crate) fn services(&self, node: NodeId) -> Option<Arc<Services>> {
+        self.with_node(node, |state| state.service.clone())
+    }
+
+    /// Returns the processes of the members that run.
+    pub(crate) fn servers(&self) -> impl Iterator<Item = Node> {
+        let nodes = self.node_ids().into_iter();
+        nodes.filter_map(|node| self.server(node))
+    }
+
+    /// Restarts these nodes.
+    pub(crate) fn restart(&self, nodes: &[NodeId]) {
+        for node in nodes {
+            self.restart_after(*node, || {});
+        }
     }
 }

@@ -342,7 +342,7 @@ impl Process {
         let frontend = Frontend::new(gateway.clone(), auth, cluster, node, &config.limits)
             .with_etcd_answers(world.plan.deployment == Deployment::EtcdFlags);
         let weak = Arc::downgrade(world);
-        let is_healed = move || weak.upgrade().is_none_or(|world| world.is_healed());
+        let is_healed = move || weak.upgrade().is_none_or(|world| world.nemesis.is_healed());
         let connections = CallerConnections::new(gateway, self.rng.fork("memory"), is_healed);
         let services = Services::new(
             gateway.clone(),
@@ -391,7 +391,10 @@ impl Process {
 async fn send_test_commands(world: Weak<World>, node: Node, clock: Clock) {
     for number in 0.. {
         clock.sleep(TEST_COMMAND_INTERVAL).await;
-        if world.upgrade().is_none_or(|world| world.is_healed()) {
+        if world
+            .upgrade()
+            .is_none_or(|world| world.nemesis.is_healed())
+        {
             return;
         }
         let command = Command::anonymous(Request::Test(number)).encode();

@@ -1,4 +1,7 @@
 //! The service that a cluster owes while nothing is wrong: no request fails for lack of a leader or of time.
+//!
+//! Only the *take-over* of a split holds requests: the time from the last copy until the new shards have leaders. It has bounds of
+//! its own.
 
 use std::fmt::Display;
 use tonic::{Code, Status};
@@ -7,42 +10,96 @@ use sisyphus::{gateway::SHARD, node::Node, types::NodeId};
 
 use super::World;
 use crate::{
-    oracle::Violation,
+    oracle::{OracleResult, Violation},
     plan::{FaultKind, HEALTHY_TIMEOUT_MS},
 };
 
+/// The time from the first start of a new shard until it has a leader, in milliseconds. A voter may start so late that the others
+/// end their roll call without it.
+const TAKE_OVER_MS: u64 = 3_000;
+
+/// The time for an election among voters that all run, besides one heartbeat for their roll call: in ticks, and in milliseconds
+/// for its messages and syncs.
+const FIRST_ELECTION_TICKS: u64 = 4;
+const FIRST_ELECTION_MS: u64 = 150;
+
+/// A request that must be executed, unless a fault strikes before its end.
+#[derive(Clone, Copy)]
+pub(crate) struct OwedRequest {
+    began_us: u64,
+}
+
 impl World {
-    /// Returns true if a request that begins now with this timeout must be executed, unless a fault strikes before its end. Small bounds
-    /// and buggify refuse requests by design, and a new cluster needs time for its leaders and its version.
-    pub(crate) fn owes_service(&self, timeout_ms: u64) -> bool {
+    /// Returns the demand on a request that begins now with this timeout; `None` if there is none. A new cluster needs time for its
+    /// leaders and its version. Small bounds and buggify are faults: the first overload a node, and the second refuses at random.
+    pub(crate) fn owe_service(&self, timeout_ms: u64) -> Option<OwedRequest> {
         let is_ready = |node| {
             let server = self.server(node);
             server.is_some_and(|it| {
                 it.has_caught_up() && it.cluster_version(SHARD) == it.supported_version()
             })
         };
-        timeout_ms >= HEALTHY_TIMEOUT_MS
+        let is_owed = timeout_ms >= HEALTHY_TIMEOUT_MS
             && !self.plan.small_bounds
             && !self.plan.buggify
             && self.is_faultless()
-            && self.node_ids().into_iter().all(is_ready)
+            && !self.is_taking_over()
+            && self.node_ids().into_iter().all(is_ready);
+        let began_us = self.now_us();
+        is_owed.then_some(OwedRequest { began_us })
     }
 
     /// Judges the error of a request that `node` owed. The other oracles judge those that refuse the request itself.
-    pub(crate) fn service_failed(&self, node: NodeId, request: impl Display, status: &Status) {
+    pub(crate) fn service_failed(
+        &self,
+        OwedRequest { began_us }: OwedRequest,
+        node: NodeId,
+        request: impl Display,
+        status: &Status,
+    ) {
         let (code, error) = (status.code(), status.message());
-        if matches!(
+        let is_unserved = matches!(
             code,
             Code::Unavailable | Code::DeadlineExceeded | Code::Internal
-        ) && self.is_faultless()
-        {
+        );
+        let is_new = |shard| self.group(shard, |it| it.founding.led_us >= Some(began_us));
+        let was_held = || self.is_taking_over() || self.data_shards().into_iter().any(is_new);
+        if is_unserved && self.is_faultless() && !was_held() {
             let what = format!("without any fault, {node} does not execute `{request}`: {error}");
             self.report(Violation::new("LIVE", what));
         }
     }
 
-    /// Returns true if nothing has struck so far but operators who divide and place the keys, and no split holds requests
-    /// until the new shards have leaders.
+    /// Checks that the new shards of a split get their leaders in time, as long as no fault has struck.
+    pub(super) fn check_take_over(&self) -> OracleResult {
+        let limits = &self.plan.limits;
+        let ticks = u64::from(limits.heartbeat_ticks) + FIRST_ELECTION_TICKS;
+        let election_ms = ticks * limits.tick_ms + FIRST_ELECTION_MS;
+        for shard in self.data_shards() {
+            let founding = self.group(shard, |it| it.founding.clone());
+            let starts = || founding.started_us.values().copied();
+            let Some((first_us, last_us)) = starts().min().zip(starts().max()) else {
+                continue;
+            };
+            let is_together = founding.started_us.len() >= founding.voters
+                && last_us - first_us < self.plan.election_ms() * 1_000;
+            let (since_us, limit_ms) = if is_together {
+                (last_us, election_ms)
+            } else {
+                (first_us, TAKE_OVER_MS)
+            };
+            let waited_ms = (founding.led_us.unwrap_or(self.now_us()) - since_us) / 1_000;
+            if waited_ms > limit_ms && self.is_faultless() {
+                let what = format!(
+                    "without any fault, the new {shard} holds its requests for {waited_ms} ms before it has a leader"
+                );
+                return Err(Violation::new("LIVE", what));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns true if nothing has struck so far but operators who divide and place the keys.
     fn is_faultless(&self) -> bool {
         use FaultKind::*;
         let is_harmless = |what: &FaultKind| {
@@ -65,20 +122,19 @@ impl World {
             .iter()
             .map(|it| self.plan.faults.get(it.place));
         self.plan.cluster == 0
-            && !self.is_healed()
+            && !self.nemesis.is_healed()
             && struck.all(|it| it.is_some_and(|it| is_harmless(&it.what)))
-            && !self.is_splitting()
     }
 
     /// Returns true until the shards of a split have had leaders.
     pub(crate) fn is_splitting(&self) -> bool {
-        let holds_requests = |server: Node| {
-            let is_founding = server
-                .stale(SHARD)
-                .ok()
-                .and_then(|it| it.with_order(|order| !order.has_founded_shards()));
-            server.sharding().splitting_into().is_some() || is_founding == Some(true)
-        };
-        self.servers().any(holds_requests)
+        let is_copying = |server: Node| server.sharding().splitting_into().is_some();
+        self.is_taking_over() || self.servers().any(is_copying)
+    }
+
+    /// Returns true during the take-over of a split.
+    fn is_taking_over(&self) -> bool {
+        let mut systems = self.servers().flat_map(|server| server.stale(SHARD));
+        systems.any(|it| it.with_order(|order| order.has_founded_shards()) == Some(false))
     }
 }

@@ -58,7 +58,7 @@ impl ShardOperators {
                 FaultKind::Drain { .. } => self.drain(index, nodes[0]).await,
                 FaultKind::Alarm => {
                     self.set_alarm(true).await;
-                    world.until(|| !world.is_active(index)).await;
+                    world.until(|| !world.nemesis.is_active(index)).await;
                     self.set_alarm(false).await;
                 }
                 FaultKind::SystemVoters { count } => self.limit_voters(count).await,
@@ -111,7 +111,7 @@ impl ShardOperators {
     /// Moves a replica from one of the nodes that have it to one of the others, and unpins its shard when the fault ends.
     async fn move_replica(&self, index: usize, from: u64, to: u64) {
         let world = self.world.get();
-        let shard = world.shard_of(index);
+        let shard = world.nemesis.shard_of(index);
         let Some(placement) = world.placement() else {
             return;
         };
@@ -125,7 +125,7 @@ impl ShardOperators {
         };
         if let Some((from, to)) = nth(&placed.place.nodes, from).zip(nth(&others, to)) {
             self.place(PlacementCommand::Move(shard, from, to)).await;
-            world.until(|| !world.is_active(index)).await;
+            world.until(|| !world.nemesis.is_active(index)).await;
             self.place(PlacementCommand::Unpin(shard)).await;
         }
     }
@@ -134,7 +134,7 @@ impl ShardOperators {
     async fn limit_voters(&self, count: u32) {
         let world = self.world.get();
         world
-            .until(|| world.placement().is_some() || world.is_healed())
+            .until(|| world.placement().is_some() || world.nemesis.is_healed())
             .await;
         self.place(PlacementCommand::SystemVoters(count)).await;
     }
@@ -142,7 +142,7 @@ impl ShardOperators {
     async fn drain(&self, index: usize, node: NodeId) {
         let world = self.world.get();
         self.place(PlacementCommand::Drain(node, true)).await;
-        world.until(|| !world.is_active(index)).await;
+        world.until(|| !world.nemesis.is_active(index)).await;
         self.place(PlacementCommand::Drain(node, false)).await;
     }
 

@@ -14,7 +14,7 @@ use sisyphus::{
     types::{LogPosition, NodeId},
 };
 
-use super::World;
+use super::outsiders::Outsiders;
 use crate::draw::{Stream, draw};
 
 /// The forged frames.
@@ -32,23 +32,23 @@ const FROM_MEMBER: f64 = 0.5;
 /// The most streams that foreign clients keep open.
 const STREAMS_MAX: usize = 200;
 
-impl World {
+impl Outsiders {
     /// Makes something else answer at the address of `node`, which is down, if that can do no harm: another node
     /// stops if a majority of the others rejects it.
     pub(super) fn impersonate(&self, node: NodeId) {
-        let is_minority = self.node_ids().len() > 2;
-        let mut fleet = self.fleet.lock();
-        let is_only = fleet.impersonated.is_none_or(|(other, _)| other == node);
+        let world = &self.world.get();
+        let is_minority = world.node_ids().len() > 2;
+        let mut impersonated = self.impersonated.lock();
+        let is_only = impersonated.is_none_or(|(other, _)| other == node);
         if is_minority && is_only {
-            fleet.impersonated = Some((node, true));
-            drop(fleet);
-            self.saw("something else answered at the address of a member");
+            *impersonated = Some((node, true));
+            world.saw("something else answered at the address of a member");
         }
     }
 
-    /// Ends [`World::impersonate`].
+    /// Ends [`Self::impersonate`].
     pub(super) fn end_impersonation(&self, node: NodeId) {
-        if let Some((other, answers)) = &mut self.fleet.lock().impersonated
+        if let Some((other, answers)) = &mut *self.impersonated.lock()
             && *other == node
         {
             *answers = false;
@@ -58,10 +58,11 @@ impl World {
     /// Returns whether something else answers `sender` at the address of `node`. Nothing does if the sender knows a
     /// cluster of two, or is about to: there one rejection is a majority of the others, and rightly stops a node.
     pub(super) fn is_impersonated(&self, node: NodeId, sender: &Directory) -> bool {
-        let fleet = self.fleet.lock();
-        if fleet.impersonated != Some((node, true)) {
+        if *self.impersonated.lock() != Some((node, true)) {
             return false;
         }
+        let world = self.world.get();
+        let fleet = world.fleet.lock();
         let staying = fleet.slots.values();
         let staying = staying.filter(|id| !fleet.leaving.contains(id));
         let view = sender.watch();
@@ -72,15 +73,16 @@ impl World {
 
     /// Sends forged frames to `nodes` until the fault with this index ends.
     pub(super) async fn forge(self: Arc<Self>, index: usize, nodes: Vec<NodeId>) {
+        let world = &self.world.get();
         let mut streams: Vec<AcceptedStream> = Vec::new();
         for number in 0.. {
-            if !self.is_active(index) {
+            if !world.nemesis.is_active(index) {
                 return;
             }
             for node in &nodes {
                 let rng = draw(
-                    self.seed.get(),
-                    FORGED.at(self.plan.salt(index)).of(*node),
+                    world.seed.get(),
+                    FORGED.at(world.plan.salt(index)).of(*node),
                     number,
                 );
                 streams.extend(self.forge_one(*node, rng));
@@ -95,11 +97,12 @@ impl World {
     /// Opens a stream to `node` with a forged introduction, and sends a frame if it is accepted. Some frames take the
     /// stream of a member instead.
     fn forge_one(&self, node: NodeId, mut rng: Rng) -> Option<AcceptedStream> {
-        let server = self.server(node)?;
-        let directory = self.with_node(node, |state| state.directory.clone())?;
+        let world = &self.world.get();
+        let server = world.server(node)?;
+        let directory = world.with_node(node, |state| state.directory.clone())?;
         let hello = forged_hello(&directory, node, &mut rng);
         let cluster = hello.cluster;
-        let member = *rng.pick(&self.node_ids());
+        let member = *rng.pick(&world.node_ids());
         if member != node && rng.chance(FROM_MEMBER) {
             server.deliver(member, forged_frame(cluster, member, node, &mut rng));
             return None;
@@ -107,7 +110,7 @@ impl World {
         // Members that have published their data directory cannot be imitated.
         let stream = directory.accept(hello).ok()?;
         let from = stream.from();
-        self.saw("a foreign client was accepted as a peer");
+        world.saw("a foreign client was accepted as a peer");
         server.deliver(from, forged_frame(cluster, from, node, &mut rng));
         Some(stream)
     }

@@ -5,34 +5,19 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use sisyphus::{
-    gateway::SHARD,
-    machine::{TEST_VERSION, VERSION},
-    types::NodeId,
-};
+use sisyphus::{gateway::SHARD, types::NodeId};
 
-use super::World;
+use super::membership::MemberOperator;
 use crate::oracle::OracleResult;
 
-impl World {
-    /// Returns the newest cluster version that a process of `node` supports if it starts now.
-    pub(super) fn installed_version(&self, node: NodeId) -> u32 {
-        let machine = self.with_node(node, |state| state.machine);
-        let is_left =
-            (self.fleet.lock().upgraded.as_ref()).is_some_and(|it| !it.contains(&machine));
-        match self.plan.upgrade_ms {
-            Some(ms) if self.now_ms() >= ms => TEST_VERSION,
-            _ if self.plan.previous_version && is_left => VERSION - 1,
-            _ => VERSION,
-        }
-    }
-
+impl MemberOperator {
     /// Upgrades so many nodes and takes them back, then upgrades all. The operator changes no member meanwhile.
     pub(super) async fn upgrade(self: Arc<Self>, returns: u64) {
-        if !self.plan.previous_version || !self.begin_change() {
+        let world = &self.world.get();
+        if !world.plan.previous_version || !self.begin_change() {
             return;
         }
-        let nodes = self.node_ids();
+        let nodes = world.node_ids();
         let tried = &nodes[..(nodes.len() - 1).min(returns as usize)];
         for (nodes, is_new) in [(tried, true), (tried, false), (&nodes[..], true)] {
             for node in nodes {
@@ -40,45 +25,52 @@ impl World {
             }
         }
         if !tried.is_empty() {
-            self.saw("a node went back to the previous version");
+            world.saw("a node went back to the previous version");
         }
-        let mut fleet = self.fleet.lock();
+        let mut fleet = world.fleet.lock();
         (fleet.upgraded, fleet.is_changing) = (None, false);
     }
 
     /// Restarts `node` with the present or the previous version, and waits until it has caught up or cannot run.
     async fn install(&self, node: NodeId, is_new: bool) {
-        let machine = self.with_node(node, |state| state.machine);
-        match &mut self.fleet.lock().upgraded {
+        let world = &self.world.get();
+        let machine = world.with_node(node, |state| state.machine);
+        match &mut world.fleet.lock().upgraded {
             Some(upgraded) if is_new => upgraded.insert(machine),
             Some(upgraded) => upgraded.remove(&machine),
             None => return,
         };
-        self.tell("upgraded", || {
-            format!("{node} gets version {}", self.installed_version(node))
+        world.tell("upgraded", || {
+            format!("{node} gets version {}", world.installed_version(node))
         });
-        self.restart_after(node, || {});
-        let is_unusable = || self.with_node(node, |state| state.unusable);
-        self.until(|| self.server(node).is_some_and(|it| it.has_caught_up()) || is_unusable())
+        world.restart_after(node, || {});
+        let is_unusable = || world.with_node(node, |state| state.unusable);
+        world
+            .until(|| world.server(node).is_some_and(|it| it.has_caught_up()) || is_unusable())
             .await;
     }
 
     /// Checks that the cluster reaches the version that all its members support. One that does not run counts with its last
     /// announcement.
     pub(crate) async fn await_version(&self) -> OracleResult {
-        self.await_owed(self.deadline(), "the cluster version does not rise", || {
-            self.has_reached_version()
-        })
-        .await
+        let world = &self.world.get();
+        world
+            .await_owed(
+                world.deadline(),
+                "the cluster version does not rise",
+                || self.has_reached_version(),
+            )
+            .await
     }
 
     /// Returns true if it has.
     pub(crate) fn has_reached_version(&self) -> bool {
+        let world = &self.world.get();
         let running =
-            BTreeMap::from_iter(self.servers().map(|it| (it.id(), it.supported_version())));
-        let roster = self.agreed_roster();
+            BTreeMap::from_iter(world.servers().map(|it| (it.id(), it.supported_version())));
+        let roster = world.agreed_roster();
         let versions =
             (roster.members.iter()).map(|it| running.get(&it.id).unwrap_or(&it.supported_version));
-        self.servers().map(|it| it.cluster_version(SHARD)).min() >= versions.min().copied()
+        world.servers().map(|it| it.cluster_version(SHARD)).min() >= versions.min().copied()
     }
 }

@@ -6,7 +6,7 @@
 //! The cluster must be consistent again, or raise an alarm. After the operator's command it is consistent, its history is compacted,
 //! and the alarm does not return.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use bytes::Bytes;
 use sisyphus::{
@@ -17,11 +17,12 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
+use crate::scenario::Judge;
 use crate::{
     draw::{Stream, draw},
     oracle::{OracleResult, Violation},
     scenario::requests::NodeResponse,
-    world::{NO_FAULT, WHOLE_CLUSTER, World},
+    world::{NO_FAULT, WHOLE_CLUSTER},
 };
 
 /// The keeper, the group that it misses, and the crash during the repair.
@@ -36,16 +37,17 @@ const LEASE_TTL_S: u64 = 1_000_000;
 /// The time after which the shards have reported what they have applied, and after which an alarm would have returned.
 const SETTLING: Duration = Duration::from_secs(1);
 
-impl World {
+impl Judge {
     /// Makes the groups of these nodes disagree, and checks the alarm and the repair.
-    pub(super) async fn check_disagreement(self: &Arc<Self>, nodes: &[NodeId]) -> OracleResult {
-        let shards = self.data_shards();
+    pub(super) async fn check_disagreement(&self, nodes: &[NodeId]) -> OracleResult {
+        let world = &self.world;
+        let shards = world.data_shards();
         if nodes.len() < 3 || shards.is_empty() {
             return Ok(());
         }
-        self.restart(nodes);
+        world.restart(nodes);
         self.await_writes(nodes).await?;
-        let mut rng = draw(self.plan.seed, CHOICES, 0);
+        let mut rng = draw(world.plan.seed, CHOICES, 0);
         let keeper = *rng.pick(nodes);
         let client = *rng.pick(nodes);
         let writer = *nodes.iter().find(|node| **node != keeper).expect("3 nodes");
@@ -54,31 +56,32 @@ impl World {
             true => SHARD,
             false => *rng.pick(&shards),
         };
-        self.cut_shard(NO_FAULT, missed, &[keeper]);
+        world.nemesis.cut_shard(NO_FAULT, missed, &[keeper]);
         self.lose_entries(nodes, keeper, writer).await;
 
         self.await_alarm_if_ahead(nodes, client).await?;
-        let deadline = self.deadline();
-        while !self.has_corruption_alarm(client) {
+        let deadline = world.deadline();
+        while !world.falsifier.has_corruption_alarm(client) {
             match self.find_inconsistency(client).await {
                 None => return Ok(()),
                 Some(what) => {
                     let what = format!("there is no alarm, although {what}");
-                    (self.pause_until(deadline, || Violation::new("QUAR", what))).await?;
+                    (world.pause_until(deadline, || Violation::new("QUAR", what))).await?;
                 }
             }
         }
         let revision = self.reconcile(client).await?;
         if rng.chance(0.5) {
-            self.restart(&[*rng.pick(nodes)]);
+            world.restart(&[*rng.pick(nodes)]);
         }
         self.check_reconciled(nodes, revision).await
     }
 
     /// Changes the leases and their keys through `writer`, and then rolls all nodes but the keeper back to the time before.
     async fn lose_entries(&self, nodes: &[NodeId], keeper: NodeId, writer: NodeId) {
+        let world = &self.world;
         let others = nodes.iter().filter(|node| **node != keeper);
-        let copies = Vec::from_iter(others.map(|node| (*node, self.drive(*node).image(node.0))));
+        let copies = Vec::from_iter(others.map(|node| (*node, world.drive(*node).image(node.0))));
         self.ask(writer, |gateway, context| async move {
             gateway.lease_revoke(LEASES[0], &context).await
         })
@@ -87,31 +90,28 @@ impl World {
         sleep(SETTLING).await;
         self.switch_off(nodes);
         for (node, copy) in copies {
-            self.drive(node).load(&copy);
+            world.drive(node).load(&copy);
         }
-        self.mend_shard(NO_FAULT);
-        nodes.iter().for_each(|node| self.release(*node));
+        world.nemesis.mend_shard(NO_FAULT);
+        nodes.iter().for_each(|node| world.release(*node));
     }
 
     /// Checks that a shard that is ahead of the system group raises the alarm without any write.
-    async fn await_alarm_if_ahead(
-        self: &Arc<Self>,
-        nodes: &[NodeId],
-        client: NodeId,
-    ) -> OracleResult {
+    async fn await_alarm_if_ahead(&self, nodes: &[NodeId], client: NodeId) -> OracleResult {
+        let world = &self.world;
         self.await_reads(nodes).await?;
-        let deadline = self.deadline();
-        while !self.has_corruption_alarm(client)
-            && let Some(shard) = self.servers().find_map(|it| shard_ahead(&it.status()))
+        let deadline = world.deadline();
+        while !world.falsifier.has_corruption_alarm(client)
+            && let Some(shard) = world.servers().find_map(|it| shard_ahead(&it.status()))
         {
             let what = format!("there is no alarm, although {shard} is ahead of shard 0");
-            (self.pause_until(deadline, || Violation::new("QUAR", what))).await?;
+            (world.pause_until(deadline, || Violation::new("QUAR", what))).await?;
         }
         Ok(())
     }
 
     /// Waits until each node has an answer from the leader of the system group.
-    async fn await_reads(self: &Arc<Self>, nodes: &[NodeId]) -> OracleResult {
+    async fn await_reads(&self, nodes: &[NodeId]) -> OracleResult {
         for node in nodes {
             self.owe(*node, &format!("{node} lists no leases"), list_leases)
                 .await?;
@@ -131,27 +131,28 @@ impl World {
     }
 
     /// Repeats the operator's command until `node` accepts it, and returns the new revision.
-    async fn reconcile(self: &Arc<Self>, node: NodeId) -> Result<Revision, Violation> {
+    async fn reconcile(&self, node: NodeId) -> Result<Revision, Violation> {
         let reconcile =
             |gateway: Gateway, context| async move { gateway.reconcile(&context).await };
         let revision = self
             .owe(node, "the shards cannot be reconciled", reconcile)
             .await?;
-        self.saw("an operator reconciled the shards");
+        self.world.saw("an operator reconciled the shards");
         Ok(revision)
     }
 
     /// Checks all nodes after a reconciliation at `revision`.
     pub(super) async fn check_reconciled(
-        self: &Arc<Self>,
+        &self,
         nodes: &[NodeId],
         revision: Revision,
     ) -> OracleResult {
-        let deadline = self.deadline();
+        let world = &self.world;
+        let deadline = world.deadline();
         for node in nodes {
             while let Some(what) = self.find_inconsistency(*node).await {
                 let what = format!("after a reconciliation {what}");
-                (self.pause_until(deadline, || Violation::new("QUAR", what))).await?;
+                (world.pause_until(deadline, || Violation::new("QUAR", what))).await?;
             }
             let mut earlier = Query::of(KeyRange::all());
             earlier.revision = revision - 1;

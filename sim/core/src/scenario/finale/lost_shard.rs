@@ -5,7 +5,7 @@
 //!
 //! In some runs the cluster is split further instead, and its disks must yield all keys at the moment at which the new shards take over.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use bytes::Bytes;
 use sisyphus::{
@@ -16,10 +16,11 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
+use crate::scenario::Judge;
 use crate::{
     draw::{Stream, draw},
     oracle::{OracleResult, Violation},
-    world::{NO_FAULT, World},
+    world::NO_FAULT,
 };
 
 /// The shard, its survivor, and the crash during the recovery.
@@ -34,24 +35,22 @@ const ADVICE: Stream = Stream::new("advice");
 /// The number of replicas of the shard, and of voters of the system group, which has to outlast two deaths.
 const VOTERS: usize = 3;
 
-impl World {
+impl Judge {
     /// Checks the backup of these stopped nodes as survivors, and then the recovery of one of their shards.
-    pub(super) async fn check_lost_shard_for_good(
-        self: &Arc<Self>,
-        nodes: &[NodeId],
-    ) -> OracleResult {
-        if self.data_shards().is_empty() {
+    pub(super) async fn check_lost_shard_for_good(&self, nodes: &[NodeId]) -> OracleResult {
+        let world = &self.world;
+        if world.data_shards().is_empty() {
             return Ok(());
         }
         self.count_surviving_keys(nodes).await?;
-        self.restart(nodes);
+        world.restart(nodes);
         self.await_writes(nodes).await?;
-        let mut rng = draw(self.plan.seed, CHOICES, 0);
-        let shard = *rng.pick(&self.data_shards());
-        if draw(self.plan.seed, SPLIT, 0).chance(0.3) {
+        let mut rng = draw(world.plan.seed, CHOICES, 0);
+        let shard = *rng.pick(&world.data_shards());
+        if draw(world.plan.seed, SPLIT, 0).chance(0.3) {
             return Box::pin(self.check_survivors_of_split(nodes)).await;
         }
-        let placed = self.placement().filter(|it| it.is_settled());
+        let placed = world.placement().filter(|it| it.is_settled());
         let mut holders = Vec::from_iter(placed.iter().flat_map(|it| it.shard(shard).nodes()));
         if holders.len() != VOTERS || nodes.len() <= VOTERS {
             return Ok(());
@@ -61,22 +60,22 @@ impl World {
         self.insist_on_put(survivor, &kept).await?;
         self.await_voters(survivor, |voters| voters.len() == VOTERS)
             .await?;
-        self.cut_shard(NO_FAULT, shard, &[survivor]);
+        world.nemesis.cut_shard(NO_FAULT, shard, &[survivor]);
         self.insist_on_put(holders[0], &lost).await?;
         self.switch_off(&holders[..1]);
         let is_replaced =
             |voters: &BTreeSet<NodeId>| voters.len() == VOTERS && !voters.contains(&holders[0]);
         self.await_voters(survivor, is_replaced).await?;
         self.switch_off(&holders[1..]);
-        self.mend_shard(NO_FAULT);
-        if draw(self.plan.seed, ADVICE, 0).chance(0.5) {
+        world.nemesis.mend_shard(NO_FAULT);
+        if draw(world.plan.seed, ADVICE, 0).chance(0.5) {
             self.await_recovery_advice(survivor, shard).await?;
         }
 
         let living = Vec::from_iter(nodes.iter().copied().filter(|it| !holders.contains(it)));
         let revision = self.recover_shard(*rng.pick(&living), shard).await?;
         if rng.chance(0.3) {
-            self.restart(&[survivor]);
+            world.restart(&[survivor]);
         }
         // A survivor that has not begun its epoch can still get the missed key from a replica that returns.
         let mut counts = [(kept, Some(1)), (lost, None)];
@@ -84,9 +83,9 @@ impl World {
             counts[1].1 = Some(0);
             self.check_keys(&living, &mut counts).await?;
         }
-        holders.iter().for_each(|node| self.release(*node));
+        holders.iter().for_each(|node| world.release(*node));
         self.check_keys(nodes, &mut counts).await?;
-        if !self.has_corruption_alarm(survivor) {
+        if !world.falsifier.has_corruption_alarm(survivor) {
             return Err(Violation::new(
                 "QUAR",
                 format!("the recovery of {shard} raises no alarm"),
@@ -98,19 +97,20 @@ impl World {
     }
 
     /// Checks that a backup of the survivors has all keys, although some new shard may have no replica yet.
-    async fn check_survivors_of_split(self: &Arc<Self>, nodes: &[NodeId]) -> OracleResult {
+    async fn check_survivors_of_split(&self, nodes: &[NodeId]) -> OracleResult {
+        let world = &self.world;
         let before = self.count_surviving_keys(nodes).await?;
-        let shards = 2 * self.data_shards().len() as u32;
+        let shards = 2 * world.data_shards().len() as u32;
         let split =
             move |gateway: Gateway, context| async move { gateway.split(shards, &context).await };
         if self.ask(nodes[0], split).await.is_none_or(|it| it.is_err()) {
             // The cluster version or the number of shards does not permit it.
             return Ok(());
         }
-        let deadline = self.deadline();
-        while self.slot_map().is_none_or(|map| map.shards() != shards) {
-            if self.now_us() > deadline {
-                return Err(self.stuck("a further split does not switch to its shards"));
+        let deadline = world.deadline();
+        while world.slot_map().is_none_or(|map| map.shards() != shards) {
+            if world.now_us() > deadline {
+                return Err(world.stuck("a further split does not switch to its shards"));
             }
             sleep(Duration::from_millis(1)).await;
         }
@@ -124,17 +124,18 @@ impl World {
             );
             return Err(Violation::new("REST", what));
         }
-        self.saw("the survivors of a split were saved");
+        world.saw("the survivors of a split were saved");
         Ok(())
     }
 
     /// Checks that the disks of all nodes together yield a valid backup. Returns the number of its keys.
     async fn count_surviving_keys(&self, nodes: &[NodeId]) -> Result<u64, Violation> {
-        let expected = self.ask_oracles(|oracles| oracles.revision_applied());
-        let disks = nodes.iter().map(|node| self.drive(*node).image(0).boot());
+        let world = &self.world;
+        let expected = world.ask_oracles(|oracles| oracles.revision_applied());
+        let disks = nodes.iter().map(|node| world.drive(*node).image(0).boot());
         let wrong =
             |what: String| Violation::new("REST", format!("the backup of all survivors: {what}"));
-        let mut state = match Box::pin(read_survivors(disks.collect(), &self.plan.limits)).await {
+        let mut state = match Box::pin(read_survivors(disks.collect(), &world.plan.limits)).await {
             Ok(state) => state,
             Err(error) => return Err(wrong(error.to_string())),
         };
@@ -154,7 +155,7 @@ impl World {
                 summary.keys, summary.revision
             )));
         }
-        self.saw("the survivors of a cluster with shards were saved");
+        world.saw("the survivors of a cluster with shards were saved");
         Ok(summary.keys)
     }
 
@@ -164,6 +165,7 @@ impl World {
         node: NodeId,
         are_wanted: impl Fn(&BTreeSet<NodeId>) -> bool,
     ) -> OracleResult {
+        let world = &self.world;
         let limit = |gateway: Gateway, context| async move {
             gateway
                 .place(PlacementCommand::SystemVoters(VOTERS as u32), &context)
@@ -177,15 +179,12 @@ impl World {
                 _ => Err(format!("{SHARD} does not change its voters")),
             }
         };
-        self.retry(self.deadline(), attempt).await
+        world.retry(world.deadline(), attempt).await
     }
 
     /// Repeats the operator's command until `node` accepts it, and returns the new revision.
-    async fn recover_shard(
-        self: &Arc<Self>,
-        node: NodeId,
-        shard: ShardId,
-    ) -> Result<Revision, Violation> {
+    async fn recover_shard(&self, node: NodeId, shard: ShardId) -> Result<Revision, Violation> {
+        let world = &self.world;
         let recover = move |gateway: Gateway, context| async move {
             let result = gateway.recover_shard(shard, None, true, &context).await;
             // The reply to an earlier attempt may have been lost.
@@ -196,8 +195,8 @@ impl World {
         };
         let what = format!("{shard} cannot be recovered");
         let revision = self.owe(node, &what, recover).await?;
-        self.saw("an operator recovered a shard from a survivor");
-        revision.ok_or_else(|| self.stuck(format!("{what}: the answer has no revision")))
+        world.saw("an operator recovered a shard from a survivor");
+        revision.ok_or_else(|| world.stuck(format!("{what}: the answer has no revision")))
     }
 
     /// Checks that each of these nodes finds a key as often as expected, or else as the first of them.
@@ -206,7 +205,8 @@ impl World {
         nodes: &[NodeId],
         counts: &mut [(Bytes, Option<usize>)],
     ) -> OracleResult {
-        let deadline = self.deadline();
+        let world = &self.world;
+        let deadline = world.deadline();
         for node in nodes {
             for (key, expected) in &mut *counts {
                 let query = Query::of(KeyRange::single(key.clone()));
@@ -214,11 +214,12 @@ impl World {
                     if let Some(Ok(found)) = self.read_keys(*node, query.clone()).await {
                         break found;
                     }
-                    self.pause_owed(
-                        deadline,
-                        format!("{node} does not read the recovered shard"),
-                    )
-                    .await?;
+                    world
+                        .pause_owed(
+                            deadline,
+                            format!("{node} does not read the recovered shard"),
+                        )
+                        .await?;
                 };
                 if found != *expected.get_or_insert(found) {
                     let what = format!(
@@ -234,24 +235,26 @@ impl World {
 
     /// Waits until a shard has its replicas again, and no node has another one.
     async fn await_replicas_of(&self, shard: ShardId) -> OracleResult {
-        let deadline = self.deadline();
+        let world = &self.world;
+        let deadline = world.deadline();
         let is_complete = || {
-            let terms = self
+            let terms = world
                 .servers()
                 .map(|it| it.term(shard))
                 .filter(|term| *term > 0);
             let terms = Vec::from_iter(terms);
-            let is_placed = self.placement().is_some_and(|it| {
+            let is_placed = world.placement().is_some_and(|it| {
                 it.shard(shard).is_settled() && it.shard(shard).nodes().len() == terms.len()
             });
             is_placed && terms.len() >= VOTERS && terms.iter().all(|term| *term == terms[0])
         };
         while !is_complete() {
-            self.pause_owed(
-                deadline,
-                format!("after its recovery {shard} does not get its replicas"),
-            )
-            .await?;
+            world
+                .pause_owed(
+                    deadline,
+                    format!("after its recovery {shard} does not get its replicas"),
+                )
+                .await?;
         }
         Ok(())
     }

@@ -15,8 +15,6 @@ mod divergence;
 mod lost_shard;
 mod rot;
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use sisyphus::{
     gateway::SHARD,
@@ -25,10 +23,11 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
+use crate::scenario::Judge;
 use crate::{
     oracle::{OracleResult, Violation},
     plan::{FaultKind, Trigger},
-    world::{POLL, World},
+    world::POLL,
 };
 
 /// The time in which pods without a majority could found a second cluster, in microseconds.
@@ -39,22 +38,23 @@ fn own_name(key: &Bytes) -> Txn {
     Txn::of(Op::put(key.clone(), key.clone()))
 }
 
-impl World {
+impl Judge {
     /// Injects the first fault that waits for the audit, if all members are intact voters, and checks its demands.
-    pub(super) async fn check_finale(self: &Arc<Self>) -> OracleResult {
-        let Some(&index) = self.plan.faults_at(&Trigger::Audited).first() else {
+    pub(super) async fn check_finale(&self) -> OracleResult {
+        let world = &self.world;
+        let Some(&index) = world.plan.faults_at(&Trigger::Audited).first() else {
             return Ok(());
         };
-        let nodes = self.node_ids();
-        let voters = self.agreed_roster().membership.voters;
-        let is_fit = |node: &NodeId| voters.contains(node) && self.is_sound(*node);
-        if !self.impaired().is_empty() || !nodes.iter().all(is_fit) {
+        let nodes = world.node_ids();
+        let voters = world.agreed_roster().membership.voters;
+        let is_fit = |node: &NodeId| voters.contains(node) && world.is_sound(*node);
+        if !world.impaired().is_empty() || !nodes.iter().all(is_fit) {
             return Ok(());
         }
-        self.exceed_budget();
-        self.inject_late(index);
-        nodes.iter().for_each(|node| self.stop(*node));
-        match self.plan.faults[index].what {
+        world.exceed_budget();
+        world.nemesis.inject_late(index);
+        nodes.iter().for_each(|node| world.stop(*node));
+        match world.plan.faults[index].what {
             FaultKind::Divergence if nodes.len() > 1 => self.check_divergence(&nodes).await,
             FaultKind::Rot(rot) => Box::pin(self.check_rot(&nodes, rot)).await,
             FaultKind::Disagreement => Box::pin(self.check_disagreement(&nodes)).await,
@@ -66,36 +66,32 @@ impl World {
 
     /// Checks that no pod leads after a majority has lost its volumes, both of the pods and of the voters of the system group.
     async fn check_lost_volumes(&self, nodes: &[NodeId]) -> OracleResult {
-        let membership = self.group(SHARD, |group| group.membership.clone());
+        let world = &self.world;
+        let membership = world.group(SHARD, |group| group.membership.clone());
         let mut lost = Vec::new();
         while lost.len() <= nodes.len() / 2 || membership.has_quorum(|id| !lost.contains(&id)) {
-            lost.push(self.kubernetes.pod_node(lost.len()));
+            lost.push(world.kubernetes.pod_node(lost.len()));
         }
-        (0..lost.len()).for_each(|ordinal| self.kubernetes.lose_volume(ordinal));
-        self.restart(nodes);
-        let end_us = self.now_us() + FOUNDING_US;
-        while self.now_us() < end_us {
-            if let Some(leader) = self.servers().find(|it| it.leader(SHARD) == Some(it.id())) {
+        (0..lost.len()).for_each(|ordinal| world.kubernetes.lose_volume(ordinal));
+        world.restart(nodes);
+        let end_us = world.now_us() + FOUNDING_US;
+        while world.now_us() < end_us {
+            if let Some(leader) = world.servers().find(|it| it.leader(SHARD) == Some(it.id())) {
                 let what = format!("{} leads a second cluster", leader.id());
                 return Err(Violation::new("BOOT", what));
             }
             sleep(POLL).await;
         }
-        self.saw("a majority of the pods lost its volumes");
+        world.saw("a majority of the pods lost its volumes");
         Ok(())
-    }
-
-    pub(super) fn restart(&self, nodes: &[NodeId]) {
-        for node in nodes {
-            self.restart_after(*node, || {});
-        }
     }
 
     /// Cuts the power of these nodes, and keeps them down.
     fn switch_off(&self, nodes: &[NodeId]) {
+        let world = &self.world;
         for node in nodes {
-            self.hold_down(*node);
-            self.drive(*node).lose_power();
+            world.hold_down(*node);
+            world.drive(*node).lose_power();
         }
     }
 
@@ -108,13 +104,13 @@ impl World {
     }
 
     /// Does the same until it is acknowledged.
-    async fn insist_on_put(self: &Arc<Self>, node: NodeId, key: &Bytes) -> OracleResult {
+    async fn insist_on_put(&self, node: NodeId, key: &Bytes) -> OracleResult {
         self.owe_txn(node, &own_name(key), &format!("{node} takes no write"))
             .await
     }
 
     /// Waits until each of these nodes has taken a write.
-    pub(super) async fn await_writes(self: &Arc<Self>, nodes: &[NodeId]) -> OracleResult {
+    pub(super) async fn await_writes(&self, nodes: &[NodeId]) -> OracleResult {
         for node in nodes {
             self.insist_on_put(*node, &"%finale".into()).await?;
         }

@@ -4,7 +4,7 @@
 //! known, so a node must notice its loss, even if it is the last one. It must keep all other entries, until a leader has restored
 //! its log or an operator continues without the damaged ones.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use bytes::Bytes;
 use sisyphus::{
@@ -19,6 +19,7 @@ use sisyphus::{
 use tokio::time::sleep;
 
 use super::POLL;
+use crate::scenario::Judge;
 use crate::{
     disk::Drive,
     draw::{Stream, draw},
@@ -27,7 +28,6 @@ use crate::{
     server::{LocalPeers, expect_refusal},
     stored_state::{DriveFiles, files_of},
     workbench::{DiskCut, Workbench, as_process},
-    world::World,
 };
 
 /// The starts of the damaged node.
@@ -45,12 +45,13 @@ const RECORD_BYTES: usize = 256;
 /// The approximate number of disk events in a start that salvages a log.
 const START_EVENTS: u64 = 60;
 
-impl World {
+impl Judge {
     /// Damages the log of the first node, or those of all, and checks what becomes of their entries.
-    pub(super) async fn check_rot(self: &Arc<Self>, nodes: &[NodeId], rot: LogRot) -> OracleResult {
+    pub(super) async fn check_rot(&self, nodes: &[NodeId], rot: LogRot) -> OracleResult {
+        let world = &self.world;
         let first = nodes[0];
         nodes.iter().for_each(|node| self.keep_writes_in_log(*node));
-        self.restart(nodes);
+        world.restart(nodes);
         self.await_writes(nodes).await?;
         let keys = self.write_known_keys(first, rot).await;
         self.stop_after_writes(nodes, rot).await?;
@@ -66,9 +67,9 @@ impl World {
         }
         match nodes.len() {
             1 => {
-                let line = self.command_line(first);
-                let drive = self.drive(first).clone();
-                let rng = draw(self.plan.seed, STARTS, 0);
+                let line = world.command_line(first);
+                let drive = world.drive(first).clone();
+                let rng = draw(world.plan.seed, STARTS, 0);
                 let cause = "the only copy of an acknowledged entry is damaged";
                 expect_refusal(line, drive, rng, cause)
                     .await
@@ -76,14 +77,14 @@ impl World {
             }
             _ => self.start_alone(first, rot.cut_starts).await?,
         }
-        let files = files_of(self.drive(first)).await;
+        let files = files_of(world.drive(first)).await;
         if let Some(key) = intact.iter().find(|key| find(&files, "", key).is_none()) {
             let key = key.escape_ascii();
             return Err(violation(format!("the intact entry of {key} is deleted")));
         }
-        self.saw("a node noticed the damage of an acknowledged entry");
+        world.saw("a node noticed the damage of an acknowledged entry");
         if nodes.len() < 3 || rot.strikes_all {
-            let salvaged = check_salvage(self.drive(first).clone(), self.limits(first), intact);
+            let salvaged = check_salvage(world.drive(first).clone(), world.limits(first), intact);
             as_process(salvaged).await.map_err(violation)?;
         }
         match nodes.len() {
@@ -94,38 +95,40 @@ impl World {
     }
 
     /// Starts all nodes, whose logs are damaged. Checks that they serve again, and have all keys or an alarm.
-    async fn await_alarm(self: &Arc<Self>, nodes: &[NodeId], keys: &[Bytes]) -> OracleResult {
-        nodes.iter().for_each(|node| self.release(*node));
+    async fn await_alarm(&self, nodes: &[NodeId], keys: &[Bytes]) -> OracleResult {
+        let world = &self.world;
+        nodes.iter().for_each(|node| world.release(*node));
         let served = self.await_writes(nodes).await;
         // A node refuses to start if it may have lost its vote.
-        if nodes.iter().any(|node| self.is_lost(*node)) {
+        if nodes.iter().any(|node| world.is_lost(*node)) {
             return Ok(());
         }
         served?;
-        let Some(Ok(reader)) = self.server(nodes[0]).map(|it| it.stale(SHARD)) else {
+        let Some(Ok(reader)) = world.server(nodes[0]).map(|it| it.stale(SHARD)) else {
             return Ok(());
         };
-        let deadline = self.deadline();
+        let deadline = world.deadline();
         while let Some(key) = missing_key(&reader, keys).await
             && self.corruption_alarms().is_empty()
         {
             let what = format!("the acknowledged {key} is lost without an alarm");
-            self.pause_until(deadline, || violation(what)).await?;
+            world.pause_until(deadline, || violation(what)).await?;
         }
-        self.saw("a cluster served again after damage to all its logs");
+        world.saw("a cluster served again after damage to all its logs");
         Ok(())
     }
 
     /// Gives limits to `node` under which no flush takes the writes of the finale out of its log.
     fn keep_writes_in_log(&self, node: NodeId) {
+        let world = &self.world;
         let usual = Limits::default();
         let limits = Limits {
             memtable_bytes: 256 << 10,
             log_entries_kept: usual.log_entries_kept,
             log_bytes_kept: usual.log_bytes_kept,
-            ..self.limits(node)
+            ..world.limits(node)
         };
-        self.set_limits(node, limits);
+        world.set_limits(node, limits);
     }
 
     /// Returns the acknowledged keys.
@@ -143,15 +146,16 @@ impl World {
 
     /// Ends all processes, and cuts the power.
     async fn stop_after_writes(&self, nodes: &[NodeId], rot: LogRot) -> OracleResult {
+        let world = &self.world;
         if rot.stops_cleanly {
-            nodes.iter().for_each(|node| self.signal_stop(*node));
-            let deadline = self.deadline();
-            while nodes.iter().any(|node| self.is_running(*node)) {
-                self.pause_owed(deadline, "a node does not stop").await?;
+            nodes.iter().for_each(|node| world.signal_stop(*node));
+            let deadline = world.deadline();
+            while nodes.iter().any(|node| world.is_running(*node)) {
+                world.pause_owed(deadline, "a node does not stop").await?;
             }
         } else {
             // The first node may apply an entry before its own disk has it. Then the proof takes a sync of its own.
-            let disk = self.plan.disk;
+            let disk = world.plan.disk;
             let sync = Duration::from_micros(disk.sync_us_max + disk.stall_us_max);
             sleep(2 * IDLE + 2 * sync).await;
         }
@@ -168,7 +172,8 @@ impl World {
         rot: LogRot,
         keys: &[Bytes],
     ) -> Option<Vec<Bytes>> {
-        let files = files_of(self.drive(node)).await;
+        let world = &self.world;
+        let files = files_of(world.drive(node)).await;
         let (path, offset) = find(&files, "log/", key)?;
         let block = offset - offset % BLOCK_BYTES;
         // Without its first block a segment cannot be read at all, and the node refuses to start.
@@ -178,10 +183,10 @@ impl World {
         };
         let start = damaged.start;
         let end = damaged.end;
-        self.tell("finale", || {
+        world.tell("finale", || {
             format!("{node} loses bytes {start} to {end} of {path}")
         });
-        self.drive(node).invert(path, damaged);
+        world.drive(node).invert(path, damaged);
         let near = start.saturating_sub(RECORD_BYTES)..end + RECORD_BYTES;
         let is_intact = |key: &&Bytes| {
             find(&files, "log/", key)
@@ -192,12 +197,13 @@ impl World {
 
     /// Starts `node` without the others, until a start is not cut short. It must have noticed the damage then.
     async fn start_alone(&self, node: NodeId, cut_starts: u64) -> OracleResult {
-        let mut rng = draw(self.plan.seed, STARTS, 0);
+        let world = &self.world;
+        let mut rng = draw(world.plan.seed, STARTS, 0);
         let bench = Workbench::new(node, &mut rng);
-        bench.drive.load(self.drive(node));
+        bench.drive.load(world.drive(node));
         for attempt in 0..=cut_starts {
             bench.arm((attempt < cut_starts).then(|| DiskCut::draw(&mut rng, START_EVENTS)));
-            let line = self.command_line(node);
+            let line = world.command_line(node);
             let drive = bench.drive.clone();
             let rng = Rng::new(rng.next_u64());
             let has_noticed = bench.execute(async move {
@@ -215,20 +221,21 @@ impl World {
             return Err(violation(what));
         }
         bench.drive.lose_power();
-        self.drive(node).load(&bench.drive);
+        world.drive(node).load(&bench.drive);
         Ok(())
     }
 
     /// Starts all nodes, and checks that the first one gets all keys back and removes its damaged segments.
-    async fn await_repair(self: &Arc<Self>, nodes: &[NodeId], keys: &[Bytes]) -> OracleResult {
+    async fn await_repair(&self, nodes: &[NodeId], keys: &[Bytes]) -> OracleResult {
+        let world = &self.world;
         let first = nodes[0];
-        nodes.iter().for_each(|node| self.release(*node));
+        nodes.iter().for_each(|node| world.release(*node));
         self.await_writes(nodes).await?;
-        let deadline = self.deadline();
+        let deadline = world.deadline();
         let server = loop {
             let is_whole = |server: &Node| server.standing(SHARD).is_some_and(|it| !it.recovering);
-            let keeps_segments = self.drive(first).usage("damaged/log-1").files > 0;
-            if let Some(server) = self
+            let keeps_segments = world.drive(first).usage("damaged/log-1").files > 0;
+            if let Some(server) = world
                 .server(first)
                 .filter(is_whole)
                 .filter(|_| !keeps_segments)
@@ -236,7 +243,7 @@ impl World {
                 break server;
             }
             let what = format!("the log of {first} is not restored, or its damaged segments stay");
-            self.pause_owed(deadline, what).await?;
+            world.pause_owed(deadline, what).await?;
         };
         let reader = server
             .stale(SHARD)

@@ -11,6 +11,7 @@ use sisyphus::{
 };
 
 use super::{Backups, object_store::PlaceCopy};
+use crate::world::disasters::is_unfit_survivor;
 use crate::{
     disk::Drive,
     oracle::{
@@ -20,7 +21,6 @@ use crate::{
     },
     plan::RestoreSource,
     stored_state::read_log,
-    world::World,
 };
 
 /// The data of a restore, and the result that is owed.
@@ -124,7 +124,7 @@ impl Backups {
         let world = self.world.get();
         let (store, copy) = PlaceCopy::open(PlaceContents::default());
         let state = match Box::pin(read_survivors(vec![drive.boot()], &Limits::default())).await {
-            Err(SurvivorsError::Unusable(_, error)) if World::is_unfit_survivor(&error) => {
+            Err(SurvivorsError::Unusable(_, error)) if is_unfit_survivor(&error) => {
                 return Ok(None);
             }
             read => read.map_err(|error| violation(format!("{node} is not read: {error}")))?,

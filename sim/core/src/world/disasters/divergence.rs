@@ -15,13 +15,14 @@ use sisyphus::{
     types::NodeId,
 };
 
+use super::Falsifier;
 use super::{PAUSE, WHOLE_CLUSTER};
 use crate::{
     oracle::{OracleResult, Violation},
     stored_state::{committed_tail, falsify},
     trace::EventSource,
     workbench::Workbench,
-    world::{World, processes::Falsification},
+    world::processes::Falsification,
 };
 
 /// Returns true if a millisecond more in an entry changes no deadline of a key, neither in it nor in the next one.
@@ -35,11 +36,12 @@ fn is_timeless(entry: &Entry, next: Option<&Entry>) -> bool {
     !may_put && next.is_some_and(|next| *log_time_ms < next.payload.log_time_ms())
 }
 
-impl World {
+impl Falsifier {
     /// Falsifies the state of `node`, on behalf of the fault with this index.
     pub(in crate::world) async fn diverge(self: Arc<Self>, fault: usize, node: NodeId) {
+        let world = &self.world.get();
         let tail = loop {
-            if self.is_healed() || !self.is_present(node) {
+            if world.nemesis.is_healed() || !world.is_present(node) {
                 return;
             }
             match self.stop_with_tail(node).await {
@@ -47,79 +49,85 @@ impl World {
                 None => tokio::time::sleep(PAUSE).await,
             }
         };
-        let limits = self.limits(node);
-        let drive = self.drive(node);
-        let bench = Workbench::new(node, &mut self.operator_rng(fault));
+        let limits = world.limits(node);
+        let drive = world.drive(node);
+        let bench = Workbench::new(node, &mut world.operator_rng(fault));
         bench.drive.load(drive);
         let falsified = bench.run(|disk| falsify(disk, limits, tail, 1)).await;
-        if falsified.flatten().is_some() && self.is_sound(node) {
+        if falsified.flatten().is_some() && world.is_sound(node) {
             drive.load(&bench.drive);
             self.begin_falsehood(node, Falsification::Hash);
             let detail = || json!({ "text": format!("the state of {node} is falsified") });
-            self.note(EventSource::World, "state-diverged", &[node.0], detail);
-            self.monitor.lock().oracles.diverged();
+            world.note(EventSource::World, "state-diverged", &[node.0], detail);
+            world.monitor.lock().oracles.diverged();
         }
-        self.release(node);
+        world.release(node);
     }
 
     /// Cuts the power of `node` and holds it down, if it has committed entries that its flushed state lacks. Returns those.
     async fn stop_with_tail(self: &Arc<Self>, node: NodeId) -> Option<Vec<Entry>> {
+        let world = &self.world.get();
         // A look at an image spares the node a power loss in vain.
         self.falsifiable_tail(node, self.damageable_status(node)?)
             .await?;
         let raft = self.damageable_status(node)?;
-        self.hold_down(node);
-        self.drive(node).lose_power();
+        world.hold_down(node);
+        world.drive(node).lose_power();
         let tail = self.falsifiable_tail(node, raft).await;
         if tail.is_none() {
-            self.release(node);
+            world.release(node);
         }
         tail
     }
 
     /// Returns the status of a node that runs, and whose files can be read.
     fn damageable_status(&self, node: NodeId) -> Option<RaftStatus> {
-        let raft = self.server(node)?.standing(SHARD);
-        raft.filter(|_| self.is_sound(node))
+        let world = &self.world.get();
+        let raft = world.server(node)?.standing(SHARD);
+        raft.filter(|_| world.is_sound(node))
     }
 
     /// Returns the committed entries that the flushed state of `node` lacks, up to one whose log time may be wrong.
     async fn falsifiable_tail(&self, node: NodeId, raft: RaftStatus) -> Option<Vec<Entry>> {
+        let world = &self.world.get();
         let may_be_last = |entry: &Entry, next: Option<&Entry>| {
-            !self.plan.has_redis() || is_timeless(entry, next)
+            !world.plan.has_redis() || is_timeless(entry, next)
         };
-        let tail = committed_tail(self.drive(node), &self.limits(node), raft, may_be_last).await;
+        let tail = committed_tail(world.drive(node), &world.limits(node), raft, may_be_last).await;
         Some(tail).filter(|tail| !tail.is_empty())
     }
 
     /// Returns the node whose state was falsified.
     pub(in crate::world) fn diverged(&self) -> Option<NodeId> {
-        self.falsified(Falsification::Hash)
+        let world = &self.world.get();
+        world.falsified(Falsification::Hash)
     }
 
     /// Returns true if `node` serves, and knows an alarm that the replicas differ without a majority.
     pub(crate) fn has_corruption_alarm(&self, node: NodeId) -> bool {
-        let services = self.with_node(node, |state| state.service.clone());
+        let world = &self.world.get();
+        let services = world.services(node);
         services.is_some_and(|it| it.gateway.corruption_alarms().contains(&WHOLE_CLUSTER))
     }
 
     /// Waits until all replicas have the same state again, if one was falsified. Otherwise there must be no alarm.
     pub(crate) async fn await_convergence(&self) -> OracleResult {
-        let deadline = self.deadline();
-        let alarmed = self
+        let world = &self.world.get();
+        let deadline = world.deadline();
+        let alarmed = world
             .node_ids()
             .into_iter()
             .find(|node| self.has_corruption_alarm(*node));
         if let Some(node) =
-            alarmed.filter(|_| self.impaired().is_empty() && self.victim().is_none())
+            alarmed.filter(|_| world.impaired().is_empty() && self.victim().is_none())
         {
             let what = format!("{node} has an alarm, although all replicas agree");
             return Err(Violation::new("QUAR", what));
         }
-        while self.diverged().is_some() && !self.has_failed() {
-            let nodes = self.node_ids();
-            match self.ask_oracles(|oracles| oracles.check_converged(&nodes)) {
-                Err(_) if self.now_us() <= deadline => tokio::time::sleep(PAUSE).await,
+        while self.diverged().is_some() && !world.has_failed() {
+            let nodes = world.node_ids();
+            match world.ask_oracles(|oracles| oracles.check_converged(&nodes)) {
+                Err(_) if world.now_us() <= deadline => tokio::time::sleep(PAUSE).await,
                 verdict => return verdict,
             }
         }

@@ -14,6 +14,7 @@ use std::{
 use sisyphus::{lifecycle::settings::Settings, node::look, rng::Rng, types::NodeId};
 use tokio::time::sleep;
 
+use super::Disasters;
 use crate::{
     disk::Drive, oracle::Violation, plan::Deployment, server::LocalPeers, workbench::as_process,
     world::World,
@@ -22,7 +23,7 @@ use crate::{
 /// The time for which the former member runs, and then the time that it has to stop.
 const RUN_TIME: Duration = Duration::from_millis(500);
 
-impl World {
+impl Disasters {
     /// Starts one of the members of the world `lost` beside this one, which `survivor` has founded.
     pub(super) async fn return_former_member(
         self: &Arc<Self>,
@@ -30,6 +31,7 @@ impl World {
         survivor: NodeId,
         rng: Rng,
     ) {
+        let world = &self.world.get();
         let mut others = lost.node_ids().into_iter();
         let Some(node) = others.find(|node| *node != survivor && lost.is_sound(*node)) else {
             return;
@@ -37,14 +39,14 @@ impl World {
         let Ok(Some(owner)) = look(&*lost.drive(survivor).image(0).boot()).await else {
             return;
         };
-        if self.plan.deployment == Deployment::Listed {
+        if world.plan.deployment == Deployment::Listed {
             let former = FormerMember {
                 line: lost.command_line(node),
                 drive: lost.drive(node).image(0),
                 survivor,
                 survivor_dir: owner.data_dir_id,
             };
-            madsim::task::spawn(as_process(former.run(self.clone(), rng)));
+            madsim::task::spawn(as_process(former.run(world.clone(), rng)));
         }
     }
 }
@@ -100,8 +102,12 @@ impl FormerMember {
                 && knows_survivor
                 && world.is_called(sender, to)
                 && world.is_sound(to)
-                && (world.call_from_outside(sender, to, "a member of the replaced cluster"))
-                    .is_some()
+                && (world.outsiders.call_from_outside(
+                    sender,
+                    to,
+                    "a member of the replaced cluster",
+                ))
+                .is_some()
             {
                 has_called.store(true, Relaxed);
             }

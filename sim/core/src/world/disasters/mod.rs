@@ -27,7 +27,8 @@ use sisyphus::{
 use tokio::{sync::Notify, time::sleep};
 use tonic::Request;
 
-use super::{World, backups::RestoreInput};
+pub(super) use self::{disputes::Falsifier, remedies::is_unfit_survivor};
+use super::{World, WorldLink, backups::RestoreInput};
 use crate::{
     api::{ApiOperation, ApiRequest, ApiResponse, Credential, ROOT_PASSWORD},
     draw::{Stream, draw},
@@ -51,8 +52,8 @@ const LOGINS_MAX: usize = 30;
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// The state of a world's disasters.
-#[derive(Default)]
-pub(super) struct Disasters {
+pub(crate) struct Disasters {
+    world: WorldLink,
     /// The worlds of the lost clusters, the first one first.
     ancestors: Mutex<Vec<Arc<World>>>,
     /// The disaster that has struck, until the run handles it.
@@ -60,7 +61,7 @@ pub(super) struct Disasters {
     /// Notified when one strikes.
     strikes: Notify,
     /// The number of events that the clients of lost clusters have recorded.
-    pub earlier_events: Mutex<usize>,
+    earlier_events: Mutex<usize>,
 }
 
 /// A disaster that has struck.
@@ -75,67 +76,81 @@ pub(crate) struct Disaster {
     token: Option<String>,
 }
 
-impl World {
+impl Disasters {
+    pub(in crate::world) fn new(world: WorldLink) -> Arc<Self> {
+        Arc::new(Disasters {
+            world,
+            ancestors: Mutex::default(),
+            struck: Mutex::default(),
+            strikes: Notify::new(),
+            earlier_events: Mutex::default(),
+        })
+    }
+
     /// Lets the operator fetch what the remedy of the fault with this index needs, and then the disaster strike.
     pub(super) async fn prepare_disaster(self: Arc<Self>, fault: usize) {
+        let world = &self.world.get();
         let FaultKind::Disaster {
             remedy,
             power_losses,
-        } = self.plan.faults[fault].what
+        } = world.plan.faults[fault].what
         else {
             return;
         };
         let (mut download, mut token) = (None, None);
         if let DisasterRemedy::Restore { restore, .. } = remedy {
             // The key of a JWT is part of the configuration, which the next cluster shares.
-            if self.plan.users && !self.plan.api.jwt {
+            if world.plan.users && !world.plan.api.jwt {
                 token = self.insist_on_login(LOGINS_MAX).await;
             }
             if restore.source.needs_cluster() {
-                let obtained = self
+                let obtained = world
                     .backups
-                    .obtain(restore.source, &self.operator_rng(fault))
+                    .obtain(restore.source, &world.operator_rng(fault))
                     .await;
                 download = obtained.unwrap_or_else(|violation| {
-                    self.report(violation);
+                    world.report(violation);
                     None
                 });
             }
         }
-        if !self.is_healed() && !self.has_failed() {
-            self.disasters.struck.lock().get_or_insert(Disaster {
+        if !world.nemesis.is_healed() && !world.has_failed() {
+            self.struck.lock().get_or_insert(Disaster {
                 fault,
                 remedy,
                 power_losses,
                 download,
                 token,
             });
-            self.disasters.strikes.notify_one();
+            self.strikes.notify_one();
         }
     }
 
     /// Waits until a disaster strikes.
     pub(crate) async fn await_disaster(&self) -> Disaster {
         loop {
-            if let Some(disaster) = self.disasters.struck.lock().take() {
+            if let Some(disaster) = self.struck.lock().take() {
                 return disaster;
             }
-            self.disasters.strikes.notified().await;
+            self.strikes.notified().await;
         }
     }
 
     /// Returns the first token that so many logins yield, during the faults.
     async fn insist_on_login(self: &Arc<Self>, attempts: usize) -> Option<String> {
+        let world = &self.world.get();
         let attempt = |number, _| async move {
             let token = self.log_in().await;
-            (token.is_some() || number + 1 >= attempts || self.is_healed()).then_some(token)
+            (token.is_some() || number + 1 >= attempts || world.nemesis.is_healed())
+                .then_some(token)
         };
-        self.at_each_node(attempt).await?
+        world.at_each_node(attempt).await?
     }
 
     /// Returns a token of the root user, if clients have to log in and the leader issues one.
     async fn log_in(self: &Arc<Self>) -> Option<String> {
-        let leader = self.group(SHARD, |group| group.leader())?;
+        let world = &self.world.get();
+        let leader = world.group(SHARD, |group| group.leader())?;
         let operation = ApiOperation {
             credential: Credential::Missing,
             request: ApiRequest::Authenticate(AuthenticateRequest {
@@ -148,8 +163,8 @@ impl World {
             timeout_ms: None,
             cancel_ms: Some(REQUEST_TIMEOUT.as_millis() as u64),
         };
-        let way = draw(self.seed.get(), LOGIN, self.now_us());
-        match self.call(leader, &operation, None, way).await {
+        let way = draw(world.seed.get(), LOGIN, world.now_us());
+        match world.api.call(leader, &operation, None, way).await {
             Ok(ApiResponse::Authenticate(response)) => Some(response.token),
             _ => None,
         }
@@ -157,8 +172,9 @@ impl World {
 
     /// Checks that a restored founder shows no revision below `least`, from its first response on.
     async fn check_first_revision(self: Arc<Self>, node: NodeId, least: Revision) {
-        while self.is_present(node) {
-            let response = self.serve(node, true, |_, services| async move {
+        let world = &self.world.get();
+        while world.is_present(node) {
+            let response = world.serve(node, true, |_, services| async move {
                 let (gateway, key) = (&services.gateway, Bytes::from_static(b"any"));
                 let context = gateway.context(REQUEST_TIMEOUT).for_caller(Caller::Cluster);
                 let query = Query::of(KeyRange::single(key));
@@ -173,7 +189,7 @@ impl World {
                         reply.revision,
                         least - 1
                     );
-                    self.report(Violation::new("REST", what));
+                    world.report(Violation::new("REST", what));
                 }
                 return;
             }
@@ -183,14 +199,15 @@ impl World {
 
     /// Checks that a token of the lost cluster is refused, once this one has issued its own.
     async fn check_old_token(self: Arc<Self>, token: String) {
+        let world = &self.world.get();
         if self.insist_on_login(usize::MAX).await.is_none() {
             return;
         }
-        for node in self.node_ids() {
+        for node in world.node_ids() {
             let mut request = Request::new(AuthUserListRequest {});
             let value = token.parse().expect("a token is text");
             request.metadata_mut().insert("token", value);
-            let response = self.serve(node, true, |_, services| async move {
+            let response = world.serve(node, true, |_, services| async move {
                 let settings = || services.gateway.settings();
                 let before = settings();
                 let is_accepted = services.auth.user_list(request).await.is_ok();
@@ -201,9 +218,9 @@ impl World {
                 && response.await == Ok(true)
             {
                 let what = format!("after a restore {node} accepts a token of the lost cluster");
-                return self.report(Violation::new("REST", what));
+                return world.report(Violation::new("REST", what));
             }
         }
-        self.saw("a token of a lost cluster was refused");
+        world.saw("a token of a lost cluster was refused");
     }
 }

@@ -12,10 +12,10 @@ use sisyphus::{
     types::{NodeId, Revision},
 };
 
+use super::Disasters;
 use super::{Disaster, PAUSE};
 use crate::{
     disk::Drive,
-    draw::{Stream, draw},
     oracle::{OracleResult, Violation, backups::Inheritance},
     plan::{DisasterRemedy, FaultKind, Plan, RestorePlan, RestoreSource},
     stored_state::read_log,
@@ -32,19 +32,17 @@ const FALLBACK: RestorePlan = RestorePlan {
 /// The number of election timeouts for which founders with different data run.
 const MIXED_ELECTIONS: u32 = 4;
 
-/// The decisions of an operator.
-const OPERATOR: Stream = Stream::new("operator");
-
-impl World {
+impl Disasters {
     /// Ends this world, and returns that of the next cluster, started. Errors: a tool has broken its promise.
     pub(crate) async fn recover(
         self: &Arc<Self>,
         disaster: Disaster,
     ) -> Result<Arc<World>, Violation> {
-        self.end_cluster().await?;
-        let mut rng = self.operator_rng(disaster.fault).fork("remedy");
+        let world = &self.world.get();
+        world.end_cluster().await?;
+        let mut rng = world.operator_rng(disaster.fault).fork("remedy");
         if let DisasterRemedy::ForceNewCluster { by_flag } = disaster.remedy {
-            for node in self.survivors(&mut rng) {
+            for node in world.survivors(&mut rng) {
                 let forced = self.force(node, by_flag, disaster.power_losses, &mut rng);
                 if let Some(next) = Box::pin(forced).await? {
                     return Ok(next);
@@ -56,19 +54,10 @@ impl World {
         {
             return Ok(next);
         }
-        let next = self.succeed(self.remaining_plan(), self, None);
+        let next = world.succeed(world.remaining_plan(), world, None);
         next.saw("a cluster began again on empty disks");
         next.start();
         Ok(next)
-    }
-
-    /// Returns true if a tool refuses the sound drive of a survivor for a reason that faults can cause.
-    pub(in crate::world) fn is_unfit_survivor(error: &StartError) -> bool {
-        use StartError::{CannotRecover, LogIsGone, NothingToRecover, Removed, WrongSurvivor};
-        matches!(
-            error,
-            CannotRecover { .. } | LogIsGone(_) | NothingToRecover | Removed(_) | WrongSurvivor(_)
-        )
     }
 
     /// Makes `node` the only member. `None` if it cannot be that.
@@ -79,9 +68,10 @@ impl World {
         power_losses: u64,
         rng: &mut Rng,
     ) -> Result<Option<Arc<World>>, Violation> {
+        let world = &self.world.get();
         let wrong = |what: String| Violation::new("REST", format!("forcing {node}: {what}"));
-        let (config, bench) = (self.config(node), Workbench::new(node, rng));
-        let image = self.drive(node).image(0);
+        let (config, bench) = (world.config(node), Workbench::new(node, rng));
+        let image = world.drive(node).image(0);
         let clock = Clock::system();
         match Box::pin(force_new_cluster(
             image.boot(),
@@ -91,17 +81,17 @@ impl World {
         ))
         .await
         {
-            Err(error) if Self::is_unfit_survivor(&error) => return Ok(None),
+            Err(error) if is_unfit_survivor(&error) => return Ok(None),
             planned => drop(planned.map_err(|error| wrong(error.to_string()))?),
         }
-        let before = Box::pin(read_log(&self.drive(node).image(0), &config.limits)).await;
+        let before = Box::pin(read_log(&world.drive(node).image(0), &config.limits)).await;
         let before = before.map_err(wrong)?;
         // The flag leaves an empty directory and a single voter as they are.
         let is_idle = by_flag && !before.has_other_voters(node);
-        if is_idle || self.with_node(node, |state| state.machine) != node {
+        if is_idle || world.with_node(node, |state| state.machine) != node {
             return Ok(None);
         }
-        bench.drive.load(self.drive(node));
+        bench.drive.load(world.drive(node));
         for attempt in 0.. {
             if attempt < power_losses {
                 bench.arm(Some(DiskCut::draw_for_recovery(rng)));
@@ -119,7 +109,7 @@ impl World {
             match forced.await {
                 Some(Ok(())) => break,
                 Some(Err(error)) => return Err(wrong(error.to_string())),
-                None => self.saw("a new cluster was forced again after a power loss"),
+                None => world.saw("a new cluster was forced again after a power loss"),
             }
         }
         if by_flag {
@@ -142,12 +132,16 @@ impl World {
         let plan = Plan {
             // The oracle of images has not seen the memberships in the survivor's log.
             images: 0,
-            ..self.remaining_plan()
+            ..world.remaining_plan()
         };
-        let next = self.succeed(plan, self, Some(&inheritance));
+        let next = world.succeed(plan, world, Some(&inheritance));
         next.saw("a new cluster was forced");
-        next.start_survivor(self, node, &bench.drive);
-        Box::pin(next.return_former_member(self, node, rng.fork("former member"))).await;
+        next.start_survivor(world, node, &bench.drive);
+        Box::pin(
+            next.disasters
+                .return_former_member(world, node, rng.fork("former member")),
+        )
+        .await;
         Ok(Some(next))
     }
 
@@ -157,6 +151,7 @@ impl World {
         disaster: Disaster,
         rng: &Rng,
     ) -> Result<Option<Arc<World>>, Violation> {
+        let world = &self.world.get();
         let (restore, mixed, again) = match disaster.remedy {
             DisasterRemedy::Restore {
                 restore,
@@ -165,11 +160,11 @@ impl World {
             } => (restore, mixed, again),
             _ => (FALLBACK, false, false),
         };
-        let first = self.disasters.ancestors.lock().first().cloned();
+        let first = self.ancestors.lock().first().cloned();
         let is_stored =
             !restore.source.needs_cluster() && restore.source != RestoreSource::Survivor;
         let origin = first.filter(|_| again && is_stored);
-        let origin = origin.unwrap_or_else(|| self.clone());
+        let origin = origin.unwrap_or_else(|| world.clone());
         let planned = match restore.source.needs_cluster() {
             true => disaster.download,
             false => origin.backups.obtain(restore.source, rng).await?,
@@ -179,14 +174,15 @@ impl World {
             if is_fallback && founders.is_empty() {
                 input = origin.backups.obtain(FALLBACK.source, rng).await?;
             }
-            for node in self.plan.node_ids().skip(founders.len()) {
+            for node in world.plan.node_ids().skip(founders.len()) {
                 let Some(input) = &input else {
                     break;
                 };
                 // One founder is enough to try the steps of the tool.
-                let losses = disaster.power_losses * u64::from(node.0 == self.plan.nodes);
+                let losses = disaster.power_losses * u64::from(node.0 == world.plan.nodes);
                 let restored =
-                    self.backups
+                    world
+                        .backups
                         .restore(&origin, input, (node, restore.bump), losses, rng);
                 match restored.await? {
                     Some(founder) => founders.push(founder),
@@ -208,30 +204,31 @@ impl World {
         if mixed && founders.len() > 1 {
             let odd = (NodeId(1), Some(restore.bump.map_or(0, |bump| bump + 1)));
             let (input, rng) = (input.without_import(), rng.fork("odd"));
-            if let Some(odd) = self.backups.restore(&origin, &input, odd, 0, &rng).await? {
+            if let Some(odd) = world.backups.restore(&origin, &input, odd, 0, &rng).await? {
                 Box::pin(self.start_mixed(&founders, &odd.drive)).await?;
             }
         }
-        let next = self.succeed(self.remaining_plan(), &origin, Some(&inheritance));
+        let next = world.succeed(world.remaining_plan(), &origin, Some(&inheritance));
         next.load_drives(&founders);
         next.saw("a cluster was restored");
         next.start();
         let operator = next.helper("operator", [10, 0, 2, 2]);
         for node in next.plan.node_ids() {
-            operator.spawn(next.clone().check_first_revision(node, least));
+            operator.spawn(next.disasters.clone().check_first_revision(node, least));
         }
         if let Some(token) = disaster.token {
-            operator.spawn(next.clone().check_old_token(token));
+            operator.spawn(next.disasters.clone().check_old_token(token));
         }
         Ok(Some(next))
     }
 
     /// Returns the lowest revision that a cluster may show which was restored at `revision` with so many left out.
     fn least_revision(&self, revision: Revision, ahead: Option<u64>) -> Revision {
-        let mut faults = self.plan.faults.iter();
+        let world = &self.world.get();
+        let mut faults = world.plan.faults.iter();
         let has_wrong_clocks = faults.any(|fault| matches!(fault.what, FaultKind::Clock { .. }));
-        let ancestors = self.disasters.ancestors.lock();
-        let lost = ancestors.iter().map(Arc::as_ref).chain([self]);
+        let ancestors = self.ancestors.lock();
+        let lost = ancestors.iter().map(Arc::as_ref).chain([&**world]);
         let seen = lost.map(|world| world.ask_oracles(|oracles| oracles.revision_applied()));
         match ahead {
             Some(ahead) => revision + ahead,
@@ -241,27 +238,22 @@ impl World {
         }
     }
 
-    fn load_drives(&self, founders: &[RestoredFounder]) {
-        for (node, founder) in self.plan.node_ids().zip(founders) {
-            self.drive(node).load(&founder.drive);
-        }
-    }
-
     /// Runs the founders for a while, with other data on the first one. No node may follow a leader with other data.
     async fn start_mixed(
         self: &Arc<Self>,
         founders: &[RestoredFounder],
         odd: &Drive,
     ) -> OracleResult {
+        let world = &self.world.get();
         let plan = Plan {
             // No oracle knows these states.
             beyond: true,
             backups: None,
             faults: Vec::new(),
-            ..self.remaining_plan()
+            ..world.remaining_plan()
         };
         let election = Duration::from_millis(plan.limits.tick_ms) * plan.limits.election_ticks;
-        let mixed = self.succeed(plan, self, None);
+        let mixed = world.succeed(plan, world, None);
         let first = NodeId(1);
         mixed.load_drives(founders);
         mixed.drive(first).load(odd);
@@ -282,22 +274,8 @@ impl World {
         };
         let violation = tokio::time::timeout(election * MIXED_ELECTIONS, watch).await;
         mixed.vacate().await;
-        mixed.pass_record_to(self);
+        mixed.pass_record_to(world);
         violation.map_or(Ok(()), Err)
-    }
-
-    /// Returns the random numbers of the operator who handles the fault with this index.
-    pub(in crate::world) fn operator_rng(&self, index: usize) -> Rng {
-        draw(self.seed.get(), OPERATOR, self.plan.salt(index))
-    }
-
-    /// Returns the members whose drives are sound, beginning with a random one.
-    pub(in crate::world) fn survivors(&self, rng: &mut Rng) -> Vec<NodeId> {
-        let mut nodes = self.node_ids();
-        let first = rng.below(nodes.len() as u64);
-        nodes.rotate_left(first as usize);
-        nodes.retain(|node| self.is_sound(*node) && !self.is_returning(*node));
-        nodes
     }
 }
 
@@ -313,4 +291,13 @@ async fn check_repeated_flag(config: &Config, drive: &Drive) -> Result<(), Strin
         true => Ok(()),
         false => Err("the flag forces a new cluster at each start".to_owned()),
     }
+}
+
+/// Returns true if a tool refuses the sound drive of a survivor for a reason that faults can cause.
+pub(in crate::world) fn is_unfit_survivor(error: &StartError) -> bool {
+    use StartError::{CannotRecover, LogIsGone, NothingToRecover, Removed, WrongSurvivor};
+    matches!(
+        error,
+        CannotRecover { .. } | LogIsGone(_) | NothingToRecover | Removed(_) | WrongSurvivor(_)
+    )
 }

@@ -6,6 +6,7 @@ use serde_json::json;
 use sisyphus::types::NodeId;
 use sisyphus_checker::history::{self, Call, Outcome};
 
+use crate::world::backups::RestoredFounder;
 use crate::{
     api::has_unique_values,
     disk::Drive,
@@ -60,7 +61,7 @@ impl World {
         machines.extend(self.nodes.lock().values().filter_map(|node| node.sim_node));
         machines.sort_unstable();
         machines.dedup();
-        self.abandon_faults();
+        self.nemesis.abandon_faults();
         self.shut_down().await;
         machines.into_iter().for_each(assign_unused_address);
     }
@@ -93,10 +94,10 @@ impl World {
         inheritance: Option<&Inheritance>,
     ) -> Arc<World> {
         let oracles = origin.ask_oracles(|oracles| oracles.successor(&plan, inheritance));
-        let (notes, burst_client) = (self.notes.clone(), self.burst_client);
+        let (notes, burst_client) = (self.notes.clone(), self.nemesis.burst_client);
         let next = World::after(Some(self), plan, notes, oracles, burst_client);
         self.pass_record_to(&next);
-        next.bursts.lock().count = self.bursts.lock().count;
+        next.nemesis.continue_bursts(&self.nemesis);
         next.backups.inherit(&self.backups);
         let mut ancestors = self.disasters.ancestors.lock().clone();
         ancestors.push(self.clone());
@@ -141,5 +142,12 @@ impl World {
         let launch = lost.with_node(survivor, |state| state.launch.clone());
         server::start(self, survivor, launch);
         self.start_background();
+    }
+
+    /// Gives the founders their restored drives.
+    pub(super) fn load_drives(&self, founders: &[RestoredFounder]) {
+        for (node, founder) in self.plan.node_ids().zip(founders) {
+            self.drive(node).load(&founder.drive);
+        }
     }
 }

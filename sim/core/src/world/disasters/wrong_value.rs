@@ -14,12 +14,9 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
+use super::Falsifier;
 use super::{PAUSE, REQUEST_TIMEOUT};
-use crate::{
-    oracle::Violation,
-    trace::EventSource,
-    world::{World, processes::Falsification},
-};
+use crate::{oracle::Violation, trace::EventSource, world::processes::Falsification};
 
 /// The key, which is outside the ranges of all clients.
 const KEY: &[u8] = b"%falsified";
@@ -27,26 +24,27 @@ const KEY: &[u8] = b"%falsified";
 /// The value, which no compression shortens.
 const VALUE: &[u8] = b"Zq8#Jx3^Wv7!Kp";
 
-impl World {
+impl Falsifier {
     /// Writes the value, and falsifies it once it is in a table of `node`, unless the fault with this index ends before.
     pub(in crate::world) async fn falsify_value(self: Arc<Self>, fault: usize, node: NodeId) {
+        let world = &self.world.get();
         let mut is_written = false;
-        while self.is_active(fault) && self.is_present(node) {
+        while world.nemesis.is_active(fault) && world.is_present(node) {
             if !is_written {
                 let put = Txn::of(Op::put(KEY.into(), VALUE.into()));
                 let written =
-                    self.ask_gateway(node, REQUEST_TIMEOUT, |gateway, context| async move {
+                    world.ask_gateway(node, REQUEST_TIMEOUT, |gateway, context| async move {
                         gateway.transact(put, &context).await.is_ok()
                     });
                 is_written = written.await == Some(true);
-                if let Some(group) = self.monitor.lock().groups.get_mut(&SHARD) {
+                if let Some(group) = world.monitor.lock().groups.get_mut(&SHARD) {
                     group.value_written = group.executed;
                 }
-            } else if self.drive(node).falsify("shard-", VALUE) {
+            } else if world.drive(node).falsify("shard-", VALUE) {
                 self.begin_falsehood(node, Falsification::Value);
                 let detail = || json!({ "text": format!("a value of {node} is falsified") });
-                self.note(EventSource::World, "value-falsified", &[node.0], detail);
-                return self.restart_after(node, || {});
+                world.note(EventSource::World, "value-falsified", &[node.0], detail);
+                return world.restart_after(node, || {});
             }
             sleep(PAUSE).await;
         }
@@ -54,10 +52,11 @@ impl World {
 
     /// Waits until all nodes have the same value, if one was falsified. Returns false if that is the wrong one.
     pub(crate) async fn await_right_value(&self) -> Result<bool, Violation> {
-        let deadline = self.deadline();
-        while let Some(victim) = self.falsified(Falsification::Value) {
+        let world = &self.world.get();
+        let deadline = world.deadline();
+        while let Some(victim) = world.falsified(Falsification::Value) {
             let mut found = BTreeMap::new();
-            for node in self.node_ids() {
+            for node in world.node_ids() {
                 found.insert(node, self.has_right_value(node).await);
             }
             let is_all = |is_right| found.values().all(|it| *it == Ok(is_right));
@@ -72,7 +71,8 @@ impl World {
                 ),
                 None => return Ok(false),
             };
-            self.pause_until(deadline, || Violation::new("QUAR", what))
+            world
+                .pause_until(deadline, || Violation::new("QUAR", what))
                 .await?;
         }
         Ok(true)
@@ -80,15 +80,16 @@ impl World {
 
     /// Returns a node that had the right value before it received a snapshot, and has no alarm. After a split it is unknown which had it.
     fn silent_loser(&self, victim: NodeId) -> Option<NodeId> {
-        let mut nodes = self.node_ids();
+        let world = &self.world.get();
+        let mut nodes = world.node_ids();
         nodes.retain(|node| {
-            *node != victim && self.is_sound(*node) && self.data_shards().is_empty()
+            *node != victim && world.is_sound(*node) && world.data_shards().is_empty()
         });
-        self.group(SHARD, |group| {
+        world.group(SHARD, |group| {
             nodes.retain(|node| group.copies.get(node) >= Some(&group.value_written));
         });
         nodes.into_iter().find(|node| {
-            let services = self.with_node(*node, |state| state.service.clone());
+            let services = world.services(*node);
             services.is_none_or(|it| it.gateway.corruption_alarms().is_empty())
         })
     }
@@ -96,7 +97,8 @@ impl World {
     /// Returns whether stale reads at `node` find the right value in every version that is not compacted. A write of unknown
     /// outcome is repeated, so there may be several. Errors: the reason why the node shows none.
     pub(super) async fn has_right_value(&self, node: NodeId) -> Result<bool, String> {
-        let read = self.ask_gateway(node, REQUEST_TIMEOUT, |gateway, context| async move {
+        let world = &self.world.get();
+        let read = world.ask_gateway(node, REQUEST_TIMEOUT, |gateway, context| async move {
             let mut query = Query::of(KeyRange::single(KEY.into()));
             loop {
                 let read = gateway.query(query.clone(), Consistency::Stale(0), &context);

@@ -15,13 +15,14 @@ use async_trait::async_trait;
 use sisyphus::{lifecycle::PeerPorts, rng::Rng, rpc::proto::etcdserverpb::Member, types::NodeId};
 use tokio::time::{sleep, timeout};
 
+use crate::world::membership::MemberOperator;
 use crate::{
     disk::Drive,
     draw::{Stream, draw},
     oracle::Violation,
     server::{MemberFlags, MemberListResult, unless_refused},
     workbench::{Workbench, as_process},
-    world::{World, fleet::address_of, peer_ports::PeerPortClient},
+    world::{fleet::address_of, peer_ports::PeerPortClient},
 };
 
 /// The choice of the mistakes.
@@ -82,7 +83,7 @@ impl WrongStart {
     }
 }
 
-impl World {
+impl MemberOperator {
     /// Sometimes starts a new node before `member add`.
     pub(super) async fn start_before_addition(self: &Arc<Self>, name: &str) {
         let rng = &mut self.mistake_rng();
@@ -94,9 +95,10 @@ impl World {
 
     /// Often starts the added member `new` with wrong flags.
     pub(super) async fn start_added_wrongly(self: &Arc<Self>, new: NodeId, name: &str) {
+        let world = &self.world.get();
         let rng = &mut self.mistake_rng();
         let mut flags = self.added_flags(name);
-        let roster = self.agreed_roster();
+        let roster = world.agreed_roster();
         let named = roster.members.iter().find(|member| member.started);
         let start = match (rng.below(5), named) {
             (0, Some(other)) if flags.peers.len() > 2 => {
@@ -125,17 +127,18 @@ impl World {
 
     /// Starts a member that is down with the flags of another one, or on an empty disk.
     pub(super) async fn start_member_wrongly(self: &Arc<Self>, node: NodeId) {
-        if !self.is_known_everywhere(node) || self.never_started().contains(&node) {
+        let world = &self.world.get();
+        if !world.is_known_everywhere(node) || world.never_started().contains(&node) {
             return;
         }
         let rng = &mut self.mistake_rng();
         let mut flags = self.first_flags(node);
         let start = match rng.below(4) {
-            0 if self.is_sound(node) => {
+            0 if world.is_sound(node) => {
                 flags.name = "other".to_owned();
                 flags.peers.insert(flags.name.clone(), "other:1".to_owned());
                 WrongStart {
-                    drive: self.drive(node).image(0),
+                    drive: world.drive(node).image(0),
                     ..WrongStart::new(flags, "its data is that of a listed member", rng)
                 }
             }
@@ -157,7 +160,8 @@ impl World {
 
     /// Starts a removed founder on an empty disk. All other members must have known its data directory.
     pub(in crate::world) async fn start_removed_wrongly(self: &Arc<Self>, node: NodeId) {
-        if node.0 <= self.plan.nodes && self.plan.nodes > 1 {
+        let world = &self.world.get();
+        if node.0 <= world.plan.nodes && world.plan.nodes > 1 {
             let rng = &mut self.mistake_rng();
             let start = WrongStart {
                 evidence: Some(ListFact::Removed(node)),
@@ -168,7 +172,8 @@ impl World {
     }
 
     fn mistake_rng(&self) -> Rng {
-        draw(self.seed.get(), MISTAKES, self.now_us())
+        let world = &self.world.get();
+        draw(world.seed.get(), MISTAKES, world.now_us())
     }
 
     /// Returns the flags that `member add` prints.
@@ -183,25 +188,28 @@ impl World {
     }
 
     fn first_flags(&self, node: NodeId) -> MemberFlags {
-        self.etcd_flags(node, self.with_node(node, |state| state.launch.clone()))
+        let world = &self.world.get();
+        world.etcd_flags(node, world.with_node(node, |state| state.launch.clone()))
     }
 
     fn founder_flags(&self, node: NodeId) -> MemberFlags {
-        self.etcd_flags(node, self.founder_launch(node))
+        let world = &self.world.get();
+        world.etcd_flags(node, world.founder_launch(node))
     }
 
     /// Runs a wrong start on a machine of its own, which in some cases reaches no member at first.
     async fn try_wrong_start(self: &Arc<Self>, start: WrongStart, rng: &mut Rng) {
+        let world = &self.world.get();
         let name = start.flags.name.clone();
         let mistake = start.mistake;
-        self.tell("operator", || format!("starts {name}, although {mistake}"));
+        world.tell("operator", || format!("starts {name}, although {mistake}"));
         let is_cut_off = start.evidence.is_some() && rng.chance(0.3);
         let attempt = Box::pin(
             self.clone()
                 .run_wrong_start(start, is_cut_off, rng.fork("start")),
         );
         if let Ok(Err(what)) = timeout(PATIENCE + STRAY_TIME, as_process(attempt)).await {
-            self.report(Violation::new("BOOT", what));
+            world.report(Violation::new("BOOT", what));
         }
     }
 
@@ -212,25 +220,28 @@ impl World {
         is_cut_off: bool,
         rng: Rng,
     ) -> Result<(), String> {
+        let world = &self.world.get();
         let evidence = start.evidence;
         let own = &start.flags.peers[&start.flags.name];
         let ports = Arc::new(WitnessedPorts {
-            ports: (!is_cut_off).then(|| PeerPortClient::new(&self, None)),
+            ports: (!is_cut_off).then(|| PeerPortClient::new(&world, None)),
             evidence,
             own: own.clone(),
             is_informed: AtomicBool::new(evidence.is_none()),
         });
         let mut line = start.flags.command_line();
-        line.config.limits = self.plan.limits.clone();
+        line.config.limits = world.plan.limits.clone();
         let name = &start.flags.name;
-        let outsiders = self.outsiders(format!("{name} on an empty disk"), Arc::default());
+        let outsiders = world
+            .outsiders
+            .group(format!("{name} on an empty disk"), Arc::default());
         let starting = async {
             outsiders
                 .start_asking(line, (&start.drive).into(), rng, ports.clone())
                 .await
         };
         let Some(_stray) = unless_refused(&start.drive, starting).await? else {
-            self.saw("a wrong start was refused");
+            world.saw("a wrong start was refused");
             return Ok(());
         };
         if ports.is_informed.load(Ordering::Relaxed) {

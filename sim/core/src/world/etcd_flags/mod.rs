@@ -10,60 +10,39 @@ use std::sync::Arc;
 use sisyphus::{cluster::AdminCommand, types::NodeId};
 
 use super::{
-    World,
-    fleet::{LaunchSpec, address_of},
-    membership::peer_url,
+    fleet::LaunchSpec,
+    membership::{MemberOperator, peer_url},
 };
 use crate::{
     draw::{Stream, draw},
-    plan::Deployment,
-    server::{MemberFlags, PeerList},
+    server::PeerList,
 };
 
 /// The members that are added as learners, and promoted by the operator.
 const LEARNERS: Stream = Stream::new("added as a learner");
 
-impl World {
-    /// Returns true if the servers have etcd's flags.
-    pub(super) fn has_etcd_flags(&self) -> bool {
-        self.plan.deployment == Deployment::EtcdFlags
-    }
-
-    /// Returns the flags with which the node on a machine first started. They keep the URLs of that time.
-    pub(super) fn etcd_flags(&self, machine: NodeId, launch: LaunchSpec) -> MemberFlags {
-        let founders = self
-            .plan
-            .node_ids()
-            .map(|node| self.founder_launch(node).name);
-        let founders = founders.map(|name| (name.clone(), peer_url(&name).authority()));
-        MemberFlags {
-            name: launch.name,
-            client: address_of(machine).to_string(),
-            peers: launch.peers.unwrap_or_else(|| founders.collect()),
-            is_existing: !launch.join.is_empty(),
-            is_faulty: false,
-        }
-    }
-
+impl MemberOperator {
     /// Returns the list that `member add` prints for a new member of this name.
     fn peers_with(&self, name: &str) -> PeerList {
-        let roster = self.agreed_roster();
+        let world = &self.world.get();
+        let roster = world.agreed_roster();
         let entry = |node: NodeId| {
             let peer = roster.members.get(node)?.peer.as_ref()?.authority();
-            Some((self.with_node(node, |it| it.launch.name.clone()), peer))
+            Some((world.with_node(node, |it| it.launch.name.clone()), peer))
         };
         let own = (name.to_owned(), peer_url(name).authority());
-        let others = self.node_ids().into_iter().filter_map(entry);
+        let others = world.node_ids().into_iter().filter_map(entry);
         others.chain([own]).collect()
     }
 
     /// Runs `member add` for a node of this name. Returns its id and its launch, or `None` if the run has no machine for it.
     pub(super) async fn add_by_url(self: &Arc<Self>, name: String) -> Option<(NodeId, LaunchSpec)> {
+        let world = &self.world.get();
         self.start_before_addition(&name).await;
         let order = AdminCommand::Add {
             name: String::new(),
             peer: peer_url(&name),
-            learner: draw(self.plan.seed, LEARNERS, self.now_us()).chance(0.5),
+            learner: draw(world.plan.seed, LEARNERS, world.now_us()).chance(0.5),
         };
         let new = self.create_member(&order, &name).await?;
         self.start_added_wrongly(new, &name).await;
@@ -79,23 +58,25 @@ impl World {
         self: &Arc<Self>,
         old: NodeId,
     ) -> Option<(NodeId, LaunchSpec)> {
+        let world = &self.world.get();
         self.start_member_wrongly(old).await;
         self.insist_on(&AdminCommand::Remove(old)).await;
-        let name = self.with_node(old, |state| state.launch.name.clone());
+        let name = world.with_node(old, |state| state.launch.name.clone());
         self.add_by_url(name).await
     }
 
     /// Runs `member update`, and restarts `node` at the new port. Its flags keep the old URL.
     pub(super) async fn update_member(self: Arc<Self>, node: NodeId) {
-        if !self.is_known_everywhere(node) || !self.begin_change() {
+        let world = &self.world.get();
+        if !world.is_known_everywhere(node) || !self.begin_change() {
             return;
         }
-        let mut peer = self.listening_url(node);
+        let mut peer = world.listening_url(node);
         peer.port += 1;
         // In this order: at a port that neither its flags nor the list name, no member could reach the node.
         self.insist_on(&AdminCommand::Move { id: node, peer }).await;
-        self.relocate(node);
-        self.restart_after(node, || {});
-        self.fleet.lock().is_changing = false;
+        world.relocate(node);
+        world.restart_after(node, || {});
+        world.fleet.lock().is_changing = false;
     }
 }

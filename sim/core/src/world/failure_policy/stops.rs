@@ -51,7 +51,7 @@ impl World {
             Dismissed if self.kubernetes.may_bootstrap_again(node) => Some(Culprit::RemovalOfPod),
             _ if !self.is_present(node) => Some(Culprit::Removal),
             Dismissed if is_leaving => Some(Culprit::Removal),
-            cause if self.may_be_outvoted(node, cause) => Some(Culprit::FalseState),
+            cause if self.falsifier.may_be_outvoted(node, cause) => Some(Culprit::FalseState),
             _ => (reason.origin.as_deref()).and_then(|error| self.fault_of_drive(node, error)),
         };
         // Data that is missing may be missing everywhere.
@@ -118,7 +118,7 @@ impl World {
     /// Handles a node or a data replica that starts again to repair itself: a violation, unless a fault explains it.
     pub(in crate::world) fn process_repairs(&self, node: NodeId, reason: &FailureReason) {
         match self.cause_of(node, reason) {
-            Some(Culprit::FalseState) => self.expect_quarantine(node, reason.cause),
+            Some(Culprit::FalseState) => self.falsifier.expect_quarantine(node, reason.cause),
             Some(_) => {}
             None => self.report(Violation::new(
                 "PAN",
@@ -154,7 +154,7 @@ impl World {
             self.hold_down(node);
         }
         if !self.drive(node).has_faults() {
-            self.nemesis.repair_drive(node, self.now_us());
+            self.nemesis.repair_drive_soon(node, self.now_us());
         }
     }
 

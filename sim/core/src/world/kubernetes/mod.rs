@@ -135,7 +135,7 @@ impl Kubernetes {
     /// Returns true if a node accepts clients, and follows a leader that it can reach.
     fn is_ready(&self, node: NodeId) -> bool {
         let world = self.world.get();
-        let services = world.with_node(node, |state| state.service.clone());
+        let services = world.services(node);
         let leader_at = |node| world.server(node)?.leader(SHARD);
         services.is_some_and(|services| services.gateway.has_caught_up())
             && leader_at(node).is_some_and(|leader| {
@@ -189,10 +189,7 @@ impl Kubernetes {
         let is_early = self.recorded_join().is_empty();
         let now_ms = self.world.get().now_ms();
         let node = self.pod_node(ordinal);
-        self.tenures
-            .lock()
-            .tenure(node, ordinal, now_ms)
-            .has_lost_early = is_early;
+        (self.tenures.lock()).time_loss(node, ordinal, now_ms, is_early);
         self.empty_volume(ordinal);
     }
 

@@ -130,11 +130,11 @@ impl ReleaseOperator {
             .await;
         self.set_replicas(replicas, outage);
         let disturbs = |it: &FaultKind| it.who().is_some() || it.cuts_links();
-        let was_disturbed = self.world.has_active_fault(disturbs);
-        let strikes = self.world.count_strikes(disturbs);
+        let was_disturbed = self.world.nemesis.has_active_fault(disturbs);
+        let strikes = self.world.nemesis.count_strikes(disturbs);
         while !self.is_settled() {
             // A pod that does not serve ends at once, with its vote.
-            if was_disturbed || self.world.count_strikes(disturbs) > strikes {
+            if was_disturbed || self.world.nemesis.count_strikes(disturbs) > strikes {
                 self.world.weigh_loss(Copies::None);
             }
             sleep(POLL).await;

@@ -24,14 +24,14 @@ pub(super) struct MemberTenures {
 
 /// The past of one member.
 #[derive(Debug, Default)]
-pub(super) struct MemberTenure {
+struct MemberTenure {
     ordinal: usize,
     first_seen_ms: u64,
     was_listed: bool,
     has_served: bool,
     has_lost_volume: bool,
     /// True if the last such loss came before the bootstrap was recorded.
-    pub has_lost_early: bool,
+    has_lost_early: bool,
     /// True if the cluster did not know that volume. Then the member keeps its id on the next one.
     may_return: bool,
     /// True once it has served on that.
@@ -93,6 +93,11 @@ impl MemberTenures {
         }
     }
 
+    /// Records whether a member loses its volume before the bootstrap is recorded. It need not have served yet.
+    pub fn time_loss(&mut self, id: NodeId, ordinal: usize, now_ms: u64, is_early: bool) {
+        self.tenure(id, ordinal, now_ms).has_lost_early = is_early;
+    }
+
     /// Records that the volume of a pod is lost, under this membership.
     pub fn lose_volume(&mut self, ordinal: usize, roster: &Roster) {
         let tenures = self.members.iter_mut();
@@ -123,7 +128,7 @@ impl MemberTenures {
     }
 
     /// Returns the past of a member, which begins now if it is new.
-    pub fn tenure(&mut self, id: NodeId, ordinal: usize, now_ms: u64) -> &mut MemberTenure {
+    fn tenure(&mut self, id: NodeId, ordinal: usize, now_ms: u64) -> &mut MemberTenure {
         let new = MemberTenure {
             ordinal,
             first_seen_ms: now_ms,

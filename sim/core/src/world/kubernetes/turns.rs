@@ -230,5 +230,5 @@ fn is_needed(world: &World, roster: &Roster, ordinal: usize) -> bool {
             .filter(|other| world.kubernetes.is_ready(*other))
             .count()
             == half
-        && !world.has_active_fault(delays_answers)
+        && !world.nemesis.has_active_fault(delays_answers)
 }

@@ -3,16 +3,18 @@
 use serde_json::json;
 use sisyphus::types::NodeId;
 
+use super::Nemesis;
 use crate::{
     disk::DiskFaults,
     plan::{Corruption, FaultKind},
     trace::EventSource,
-    world::{World, failure_policy::Copies},
+    world::failure_policy::Copies,
 };
 
-impl World {
+impl Nemesis {
     /// Makes operations of a node's drive fail, as `fault` specifies.
     pub(super) fn fail_drive(&self, node: NodeId, fault: &FaultKind) {
+        let world = &self.world.get();
         let FaultKind::Failing {
             failed_sync_ppm,
             keeps_dirty,
@@ -25,7 +27,7 @@ impl World {
         else {
             return;
         };
-        let drive = self.drive(node);
+        let drive = world.drive(node);
         let used = drive.used_bytes();
         drive.set_faults(DiskFaults {
             failed_sync_ppm,
@@ -35,14 +37,15 @@ impl World {
             files,
             capacity_bytes: room_bytes.map(|room| used + room),
         });
-        self.with_node(node, |state| state.drive_failed = true);
+        world.with_node(node, |state| state.drive_failed = true);
     }
 
     /// Repairs the drive of `node`, and starts the process if it stopped because of the drive.
     pub(super) fn repair_drive(&self, node: NodeId) {
-        self.drive(node).set_faults(DiskFaults::default());
-        if self.with_node(node, |state| std::mem::take(&mut state.awaits_drive)) {
-            self.release(node);
+        let world = &self.world.get();
+        world.drive(node).set_faults(DiskFaults::default());
+        if world.with_node(node, |state| std::mem::take(&mut state.awaits_drive)) {
+            world.release(node);
         }
     }
 
@@ -55,15 +58,18 @@ impl World {
         prefix: &str,
         copies: Copies,
     ) {
-        let files = self.drive(node).damage(how, prefix, self.plan.salt(index));
+        let world = &self.world.get();
+        let files = world
+            .drive(node)
+            .damage(how, prefix, world.plan.salt(index));
         if files.is_empty() {
             return;
         }
         let detail = || json!({ "node": node, "how": how, "files": files });
-        self.note(EventSource::World, "disk-corrupted", &[node.0], detail);
+        world.note(EventSource::World, "disk-corrupted", &[node.0], detail);
         if files.iter().any(|file| !file.starts_with("shard-")) {
-            self.monitor.lock().oracles.drive_damaged(node);
+            world.monitor.lock().oracles.drive_damaged(node);
         }
-        self.weigh_loss(copies);
+        world.weigh_loss(copies);
     }
 }

@@ -1,6 +1,7 @@
 //! The nemesis: it injects the faults of a plan, and ends them.
 //!
 //! * This file: the agenda of faults and follow-up tasks.
+//! * [`targets`]: the nodes that a fault strikes.
 //! * [`effects`]: the effect of each kind of fault, and how it is undone.
 //! * [`partitions`]: the links that a partition cuts; [`drives`]: faults of drives; [`operations`]: restarts
 //!   with new limits, and bursts of clients; [`earlier_copies`]: faults that take needed data.
@@ -14,6 +15,7 @@ mod earlier_copies;
 mod effects;
 mod operations;
 mod partitions;
+mod targets;
 
 use std::{
     any::Any,
@@ -24,16 +26,15 @@ use std::{
 
 use parking_lot::Mutex;
 use serde_json::json;
-use sisyphus::{
-    gateway::SHARD,
-    types::{NodeId, ShardId},
-};
+use sisyphus::types::{NodeId, ShardId};
 use tokio::sync::Notify;
 
-use super::{World, crash_images::CrashImage, outcome::FaultStart};
+pub(super) use self::operations::BurstClient;
+use self::operations::Bursts;
+use super::{WorldLink, crash_images::CrashImage, outcome::FaultStart, triggers::StateTriggers};
 use crate::{
     disk::Drive,
-    plan::{Fault, FaultKind, FaultTarget, Plan, Reseed, Trigger, Until},
+    plan::{Fault, FaultKind, Plan, Reseed, Trigger, Until},
     trace::EventSource,
 };
 
@@ -44,10 +45,14 @@ const RESEED_DRAWS_MAX: u64 = 64;
 pub(crate) const NO_FAULT: usize = usize::MAX;
 
 /// The agenda, and the faults in force.
-pub(super) struct Nemesis {
+pub(crate) struct Nemesis {
+    pub(super) world: WorldLink,
     state: Mutex<Agenda>,
     /// Notified when the agenda changes.
     changed: Notify,
+    pub(super) state_triggers: StateTriggers,
+    bursts: Mutex<Bursts>,
+    pub(super) burst_client: BurstClient,
 }
 
 #[derive(Default)]
@@ -114,7 +119,7 @@ enum Task {
 }
 
 impl Nemesis {
-    pub fn new(plan: &Plan) -> Self {
+    pub(super) fn new(world: WorldLink, plan: &Plan, burst_client: BurstClient) -> Arc<Self> {
         let mut state = Agenda::default();
         for (fault, planned) in plan.faults.iter().enumerate() {
             if let Trigger::At { ms } = planned.when {
@@ -124,10 +129,14 @@ impl Nemesis {
         if let Some(Reseed { at_ms, salt }) = plan.reseed {
             state.agenda.insert((at_ms * 1_000, Task::Reseed(salt)));
         }
-        Nemesis {
+        Arc::new(Nemesis {
+            world,
             state: Mutex::new(state),
             changed: Notify::new(),
-        }
+            state_triggers: StateTriggers::new(plan),
+            bursts: Mutex::default(),
+            burst_client,
+        })
     }
 
     /// Keeps values of an ended process until they can be dropped safely.
@@ -137,7 +146,7 @@ impl Nemesis {
     }
 
     /// Schedules the restart of a node whose drive is repaired.
-    pub fn repair_drive(&self, node: NodeId, now_us: u64) {
+    pub fn repair_drive_soon(&self, node: NodeId, now_us: u64) {
         self.schedule(Task::RepairDrive(node), now_us);
     }
 
@@ -162,7 +171,7 @@ impl Nemesis {
     }
 
     /// Schedules the recovery of disk images.
-    pub fn recover_images(&self, images: Vec<CrashImage>, now_us: u64) {
+    pub(super) fn recover_images(&self, images: Vec<CrashImage>, now_us: u64) {
         self.state.lock().images.extend(images);
         self.schedule(Task::RecoverImages, now_us);
     }
@@ -193,30 +202,30 @@ impl Nemesis {
     fn take_remains(&self) -> Vec<Box<dyn Any + Send>> {
         std::mem::take(&mut self.state.lock().remains)
     }
-}
 
-impl World {
     /// Carries out the agenda. Runs on a machine that never fails.
-    pub(super) async fn run_nemesis(self: Arc<Self>) {
+    pub(super) async fn run(self: Arc<Self>) {
+        let world = &self.world.get();
         loop {
-            drop(self.nemesis.take_remains());
-            let now = self.now_us();
-            while let Some(task) = self.nemesis.take_due(now) {
+            drop(self.take_remains());
+            let now = world.now_us();
+            while let Some(task) = self.take_due(now) {
                 self.carry_out(task);
             }
             let poll = self.evaluate_conditions(now);
-            let next = self.nemesis.next_due().unwrap_or(now + 1_000_000_000);
+            let next = self.next_due().unwrap_or(now + 1_000_000_000);
             let next = poll.unwrap_or(next).min(next);
             let wait = Duration::from_micros(next.saturating_sub(now));
             tokio::select! {
                 biased;
-                () = self.nemesis.changed.notified() => {}
+                () = self.changed.notified() => {}
                 () = tokio::time::sleep(wait) => {}
             }
         }
     }
 
     fn carry_out(self: &Arc<Self>, task: Task) {
+        let world = &self.world.get();
         match task {
             Task::Inject(fault) => self.inject(fault, None),
             Task::End(fault) => self.end_fault(fault),
@@ -226,30 +235,31 @@ impl World {
             Task::WatchHolders => self.watch_holders(),
             Task::RepairDrive(node) => self.repair_drive(node),
             Task::RecoverImages => {
-                for image in self.nemesis.take_images() {
-                    madsim::task::spawn_local(self.clone().recover_image(image));
+                for image in self.take_images() {
+                    madsim::task::spawn_local(world.inspector.clone().recover_image(image));
                 }
             }
-            Task::Replace(node) => drop(madsim::task::spawn(self.clone().replace(node))),
+            Task::Replace(node) => drop(madsim::task::spawn(world.operator.clone().replace(node))),
 
             Task::AwaitReturn(node) => {
-                drop(madsim::task::spawn(self.clone().await_return(node)));
+                drop(madsim::task::spawn(world.clone().await_return(node)));
             }
-            Task::Empty(node) => self.empty_again(node),
-            Task::Restart(node) => self.restart_after(node, || {}),
+            Task::Empty(node) => world.empty_again(node),
+            Task::Restart(node) => world.restart_after(node, || {}),
             Task::Reseed(salt) => self.reseed(salt),
         }
     }
 
     /// Injects the fault with this index in the plan; `subject` is the node whose event or state triggered it.
     pub(super) fn inject(&self, index: usize, subject: Option<NodeId>) {
-        let fault = &self.plan.faults[index];
+        let world = &self.world.get();
+        let fault = &world.plan.faults[index];
         let target = fault.what.who();
         let nodes = target.map_or(Vec::new(), |target| {
             self.resolve(target, self.shard_of(index), subject)
         });
         {
-            let mut state = self.nemesis.state.lock();
+            let mut state = self.state.lock();
             if (state.is_healed && !fault.when.is_late()) || (target.is_some() && nodes.is_empty())
             {
                 return;
@@ -260,75 +270,80 @@ impl World {
             };
             state.active.insert(index, active);
             if let Until::After { ms } = fault.until {
-                let due = self.now_us() + ms * 1_000;
+                let due = world.now_us() + ms * 1_000;
                 state.agenda.insert((due, Task::End(index)));
             }
         }
         self.record_strike(index);
         self.note_fault("fault", index, fault, &nodes);
         self.apply(index, &fault.what, &nodes);
-        self.nemesis.changed.notify_one();
+        self.changed.notify_one();
     }
 
     /// Injects the fault with this index, whose trigger is a phase of the run. Returns its nodes.
     pub(crate) fn inject_late(&self, index: usize) -> Vec<NodeId> {
         self.inject(index, None);
-        let state = self.nemesis.state.lock();
+        let state = self.state.lock();
         (state.active.get(&index)).map_or(Vec::new(), |it| it.nodes.clone())
     }
 
     /// Ends a fault, if it is in force.
     pub(crate) fn end_fault(&self, index: usize) {
-        let Some(active) = self.nemesis.state.lock().active.remove(&index) else {
+        let world = &self.world.get();
+        let Some(active) = self.state.lock().active.remove(&index) else {
             return;
         };
-        let fault = &self.plan.faults[index];
+        let fault = &world.plan.faults[index];
         self.note_fault("fault-ended", index, fault, &active.nodes);
         self.undo(index, &fault.what, &active);
     }
 
     /// Returns whether the fault with this index is in force.
     pub(super) fn is_active(&self, index: usize) -> bool {
-        self.nemesis.state.lock().active.contains_key(&index)
+        self.state.lock().active.contains_key(&index)
     }
 
     /// Returns whether a fault of such a kind is in force.
     pub(super) fn has_active_fault(&self, is_such: fn(&FaultKind) -> bool) -> bool {
-        let state = self.nemesis.state.lock();
-        (state.active.keys()).any(|index| is_such(&self.plan.faults[*index].what))
+        let world = &self.world.get();
+        let state = self.state.lock();
+        (state.active.keys()).any(|index| is_such(&world.plan.faults[*index].what))
     }
 
     /// Returns the number of faults of such a kind that have struck so far.
     pub(super) fn count_strikes(&self, is_such: fn(&FaultKind) -> bool) -> usize {
-        let record = self.notes.record.lock();
+        let world = &self.world.get();
+        let record = world.notes.record.lock();
         let kinds = record
             .strikes
             .iter()
-            .map(|it| &self.plan.faults[it.place].what);
+            .map(|it| &world.plan.faults[it.place].what);
         kinds.filter(|kind| is_such(kind)).count()
     }
 
     /// Returns whether the fault phase is over.
     pub(crate) fn is_healed(&self) -> bool {
-        self.nemesis.state.lock().is_healed
+        self.state.lock().is_healed
     }
 
     /// Returns the faults in force that have no end, by their indices, with their nodes.
     pub(crate) fn lasting_faults(&self) -> Vec<(usize, Vec<NodeId>)> {
-        let state = self.nemesis.state.lock();
+        let world = &self.world.get();
+        let state = self.state.lock();
         let active = state
             .active
             .iter()
             .map(|(index, it)| (*index, it.nodes.clone()));
         active
-            .filter(|(index, _)| self.plan.faults[*index].until == Until::Never)
+            .filter(|(index, _)| world.plan.faults[*index].until == Until::Never)
             .collect()
     }
 
     /// Ends all faults but the `lasting` ones, and injects no more.
     pub(crate) fn heal(&self, lasting: &[usize]) {
-        self.disarm_triggers();
-        let mut state = self.nemesis.state.lock();
+        let world = &self.world.get();
+        world.disarm_triggers();
+        let mut state = self.state.lock();
         state.is_healed = true;
         let is_kept = |task: &Task| {
             use Task::{Begin, End, Flap, Inject};
@@ -339,29 +354,31 @@ impl World {
         };
         state.agenda.retain(|(_, task)| is_kept(task));
         drop(state);
-        let active = Vec::from_iter(self.nemesis.state.lock().active.keys().copied());
+        let active = Vec::from_iter(self.state.lock().active.keys().copied());
         for fault in active.into_iter().filter(|it| !lasting.contains(it)) {
             self.end_fault(fault);
         }
-        self.net.release_held();
+        world.net.release_held();
     }
 
     /// Ends all faults in the trace without undoing them, because their cluster is lost.
     pub(super) fn abandon_faults(&self) {
+        let world = &self.world.get();
         let active = {
-            let mut state = self.nemesis.state.lock();
+            let mut state = self.state.lock();
             state.is_healed = true;
             std::mem::take(&mut state.active)
         };
         for (index, ActiveFault { nodes, .. }) in active {
-            self.note_fault("fault-ended", index, &self.plan.faults[index], &nodes);
+            self.note_fault("fault-ended", index, &world.plan.faults[index], &nodes);
         }
     }
 
     /// Changes the seed of all later draws, and the order of ready tasks.
     fn reseed(&self, salt: u64) {
-        self.seed.change(salt);
-        self.note(EventSource::World, "reseeded", &[salt], || json!({}));
+        let world = &self.world.get();
+        world.seed.change(salt);
+        world.note(EventSource::World, "reseeded", &[salt], || json!({}));
         // Madsim's generator cannot be seeded again, but it can be advanced.
         for _ in 0..=salt % RESEED_DRAWS_MAX {
             madsim::rand::random::<u64>();
@@ -370,72 +387,20 @@ impl World {
 
     /// Records the start of a fault for the shrinker.
     fn record_strike(&self, place: usize) {
+        let world = &self.world.get();
         let strike = FaultStart {
             place,
-            at_ms: self.now_ms(),
-            nth: self.monitor.lock().triggers.nth(place).unwrap_or(1),
+            at_ms: world.now_ms(),
+            nth: world.monitor.lock().triggers.nth(place).unwrap_or(1),
         };
-        self.notes.record.lock().strikes.push(strike);
+        world.notes.record.lock().strikes.push(strike);
     }
 
     fn note_fault(&self, kind: &str, place: usize, fault: &Fault, nodes: &[NodeId]) {
+        let world = &self.world.get();
         let mut numbers = vec![place as u64];
         numbers.extend(nodes.iter().map(|node| node.0));
         let detail = || json!({ "place": place, "nodes": nodes, "what": fault.what });
-        self.note(EventSource::World, kind, &numbers, detail);
-    }
-
-    /// Returns the group that the fault with this index refers to. The system group stands for a shard that does not exist yet.
-    pub(crate) fn shard_of(&self, index: usize) -> ShardId {
-        let shard = self.plan.group(self.plan.faults[index].shard);
-        let exists = self.monitor.lock().groups.contains_key(&shard);
-        if exists { shard } else { SHARD }
-    }
-
-    /// Returns the present nodes that a target stands for.
-    fn resolve(
-        &self,
-        target: &FaultTarget,
-        shard: ShardId,
-        subject: Option<NodeId>,
-    ) -> Vec<NodeId> {
-        let leader = self.group(shard, |group| group.leader());
-        let mut nodes = match target {
-            FaultTarget::Nodes(slots) => {
-                let nodes = slots.iter().map(|slot| self.node_in_slot(*slot));
-                nodes.collect::<BTreeSet<_>>()
-            }
-            FaultTarget::Leader => leader.into_iter().collect(),
-            FaultTarget::FormerLeader => {
-                BTreeSet::from_iter(self.group(shard, |group| group.former_leader))
-            }
-            FaultTarget::LeaderAnd(others) => {
-                leader.map_or_else(BTreeSet::new, |leader| self.next_to(leader, *others))
-            }
-            FaultTarget::Struck => subject.into_iter().collect(),
-            FaultTarget::Zone(machine) => {
-                let nodes = self.node_ids().into_iter();
-                let zone = machine.checked_rem(self.plan.zones);
-                nodes
-                    .filter(|node| zone.is_some() && self.zone_number(*node) == zone)
-                    .collect()
-            }
-            FaultTarget::Majority => self.group(shard, |group| {
-                let voters = &group.membership.voters;
-                voters.iter().copied().take(voters.len() / 2 + 1).collect()
-            }),
-            FaultTarget::All => self.node_ids().into_iter().collect(),
-        };
-        nodes.retain(|node| self.is_present(*node));
-        nodes.into_iter().collect()
-    }
-
-    /// Returns `node` and this many others, those with the next ids.
-    fn next_to(&self, node: NodeId, others: u64) -> BTreeSet<NodeId> {
-        let nodes: Vec<NodeId> = self.node_ids().into_iter().collect();
-        let first = nodes.iter().position(|other| *other == node);
-        let around = nodes.iter().cycle().skip(first.unwrap_or(0));
-        let count = nodes.len().min(1 + others as usize);
-        around.take(count).copied().collect()
+        world.note(EventSource::World, kind, &numbers, detail);
     }
 }

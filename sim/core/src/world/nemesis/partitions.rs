@@ -8,38 +8,43 @@ use sisyphus::{
     types::{NodeId, ShardId},
 };
 
+use super::Nemesis;
 use super::{ActiveFault, Task};
 use crate::{
     plan::{Cut, Direction, FaultKind},
-    world::{World, fleet::machine_ids},
+    world::fleet::machine_ids,
 };
 
 /// A link, from one node to another.
 type DirectedLink = (NodeId, NodeId);
 
-impl World {
+impl Nemesis {
     /// Cuts the links of a partition around `side`, on behalf of the fault `index`.
     pub(super) fn cut(&self, index: usize, cut: &Cut, side: &[NodeId]) {
+        let world = &self.world.get();
         let links = self.links(cut, side);
-        links.iter().for_each(|(from, to)| self.net.cut(*from, *to));
-        if let Some(active) = self.nemesis.state.lock().active.get_mut(&index) {
+        links
+            .iter()
+            .for_each(|(from, to)| world.net.cut(*from, *to));
+        if let Some(active) = self.state.lock().active.get_mut(&index) {
             (active.links, active.is_cut) = (links, true);
         }
         if let Cut::Flapping { period_ms, .. } = cut {
-            let due = self.now_us() + period_ms.max(&1) * 1_000;
-            self.nemesis.schedule(Task::Flap(index), due);
+            let due = world.now_us() + period_ms.max(&1) * 1_000;
+            self.schedule(Task::Flap(index), due);
         }
     }
 
     /// Cuts or restores the links of a flapping partition, unless it has ended.
     pub(super) fn flap(&self, index: usize) {
+        let world = &self.world.get();
         let FaultKind::Partition {
             cut: Cut::Flapping { period_ms, .. },
-        } = self.plan.faults[index].what
+        } = world.plan.faults[index].what
         else {
             return;
         };
-        let mut state = self.nemesis.state.lock();
+        let mut state = self.state.lock();
         let Some(active) = state.active.get_mut(&index) else {
             return;
         };
@@ -48,32 +53,34 @@ impl World {
         drop(state);
         for (from, to) in &active.links {
             match active.is_cut {
-                true => self.net.cut(*from, *to),
-                false => self.net.mend(*from, *to),
+                true => world.net.cut(*from, *to),
+                false => world.net.mend(*from, *to),
             }
         }
-        let due = self.now_us() + period_ms.max(1) * 1_000;
-        self.nemesis.schedule(Task::Flap(index), due);
+        let due = world.now_us() + period_ms.max(1) * 1_000;
+        self.schedule(Task::Flap(index), due);
     }
 
     /// Returns the links that the fault with this index cuts.
     pub(crate) fn links_cut_by(&self, index: usize) -> Vec<DirectedLink> {
-        let state = self.nemesis.state.lock();
+        let state = self.state.lock();
         (state.active.get(&index)).map_or(Vec::new(), |it| it.links.clone())
     }
 
     /// Restores the links of a partition that ends.
     pub(super) fn mend_cut(&self, active: &ActiveFault) {
+        let world = &self.world.get();
         if active.is_cut {
             let links = active.links.iter();
-            links.for_each(|(from, to)| self.net.mend(*from, *to));
+            links.for_each(|(from, to)| world.net.mend(*from, *to));
         }
     }
 
     /// Returns the links that a cut around `side` interrupts.
     fn links(&self, cut: &Cut, side: &[NodeId]) -> Vec<DirectedLink> {
+        let world = &self.world.get();
         let inside: BTreeSet<NodeId> = side.iter().copied().collect();
-        let nodes = self.node_ids();
+        let nodes = world.node_ids();
         let is_lost = |(from, to): &DirectedLink| {
             let (from_inside, to_inside) = (inside.contains(from), inside.contains(to));
             match cut {
@@ -100,22 +107,22 @@ impl World {
         self.pairs().filter(touches).collect()
     }
 
-    fn pairs(&self) -> impl Iterator<Item = DirectedLink> + use<'_> {
-        let nodes = || machine_ids(&self.plan);
-        nodes()
-            .flat_map(move |from| nodes().map(move |to| (from, to)))
+    fn pairs(&self) -> impl Iterator<Item = DirectedLink> + use<> {
+        let nodes = machine_ids(&self.world.get().plan);
+        (nodes.clone())
+            .flat_map(move |from| nodes.clone().map(move |to| (from, to)))
             .filter(|(from, to)| from != to)
     }
 
     /// Drops the frames of a group to and from `nodes`, on behalf of the fault with this index.
     pub(crate) fn cut_shard(&self, index: usize, shard: ShardId, nodes: &[NodeId]) {
         let cut = (shard, nodes.iter().copied().collect());
-        self.nemesis.state.lock().shard_cuts.insert(index, cut);
+        self.state.lock().shard_cuts.insert(index, cut);
     }
 
     /// Lets them pass again.
     pub(crate) fn mend_shard(&self, index: usize) {
-        self.nemesis.state.lock().shard_cuts.remove(&index);
+        self.state.lock().shard_cuts.remove(&index);
     }
 
     /// Returns true if a frame between two nodes is dropped because of its group.
@@ -125,15 +132,10 @@ impl World {
             Some(Ok(it)) => ([it.origin, it.destination], &it.frame),
             _ => (ends, frame),
         };
-        self.nemesis
-            .state
-            .lock()
-            .shard_cuts
-            .values()
-            .any(|(shard, nodes)| {
-                ends.iter().any(|end| nodes.contains(end))
-                    && rpc::decode(frame.clone()).is_ok_and(|it| it.shard == *shard)
-            })
+        self.state.lock().shard_cuts.values().any(|(shard, nodes)| {
+            ends.iter().any(|end| nodes.contains(end))
+                && rpc::decode(frame.clone()).is_ok_and(|it| it.shard == *shard)
+        })
     }
 }
 

@@ -140,7 +140,7 @@ impl StringClient {
     /// Returns true if the fault phase waits for this client.
     fn is_out_of_time(&self) -> bool {
         let world = &self.world;
-        world.has_failed() || !world.is_healed() && self.now_ms() >= world.plan.safety_ms
+        world.has_failed() || !world.nemesis.is_healed() && self.now_ms() >= world.plan.safety_ms
     }
 
     pub(super) fn now_ms(&self) -> u64 {

@@ -199,7 +199,10 @@ impl StringClient {
             physical: false,
         });
         let node = self.node().await;
-        if Box::pin(self.world.call_last(node, compact)).await.is_ok() {
+        if Box::pin(self.world.api.call_last(node, compact))
+            .await
+            .is_ok()
+        {
             self.world.saw("the history was compacted during a scan");
         }
     }

@@ -148,10 +148,10 @@ impl StringClient {
     async fn let_node_lag(&mut self) {
         let world = self.world.clone();
         let node = self.node().await;
-        world.cut_shard(NO_FAULT, SHARD, &[node]);
+        world.nemesis.cut_shard(NO_FAULT, SHARD, &[node]);
         madsim::task::spawn(async move {
             sleep(LAG).await;
-            world.mend_shard(NO_FAULT);
+            world.nemesis.mend_shard(NO_FAULT);
         });
     }
 

@@ -70,7 +70,7 @@ impl RedisClients {
         Box::pin(client.check_service()).await?;
         Box::pin(client.check_deadlines()).await?;
         let is_unused = |node: &_| {
-            let services = world.with_node(*node, |state| state.service.clone());
+            let services = world.services(*node);
             services.is_none_or(|it| it.redis.as_ref().is_none_or(|it| it.pool.is_unused()))
         };
         let deadline = world.deadline();

@@ -10,10 +10,8 @@ use sisyphus::{
     types::{NodeId, ShardId},
 };
 
-use crate::{
-    plan::{Condition, Plan, Trigger},
-    world::World,
-};
+use crate::plan::{Condition, Plan, Trigger};
+use crate::world::nemesis::Nemesis;
 
 /// The interval between two evaluations, in microseconds of virtual time.
 const POLL_US: u64 = 3_000;
@@ -52,7 +50,7 @@ impl StateTriggers {
     }
 }
 
-impl World {
+impl Nemesis {
     /// Injects the faults whose condition holds. Returns the time of the next evaluation in microseconds, or
     /// `None` if no fault waits.
     pub(in crate::world) fn evaluate_conditions(&self, now_us: u64) -> Option<u64> {
@@ -71,8 +69,9 @@ impl World {
 
     /// Returns the Raft status of the running replicas of a group.
     fn replicas(&self, shard: ShardId) -> Vec<(NodeId, RaftStatus)> {
-        let nodes = self.node_ids().into_iter();
-        let replicas = nodes.filter_map(|node| Some((node, self.server(node)?.standing(shard)?)));
+        let world = &self.world.get();
+        let nodes = world.node_ids().into_iter();
+        let replicas = nodes.filter_map(|node| Some((node, world.server(node)?.standing(shard)?)));
         replicas.collect()
     }
 
@@ -82,6 +81,7 @@ impl World {
         condition: Condition,
         replicas: &[(NodeId, RaftStatus)],
     ) -> Option<NodeId> {
+        let world = &self.world.get();
         let mut leaders: Vec<_> = replicas
             .iter()
             .filter(|(_, raft)| raft.role == RoleName::Leader)
@@ -98,7 +98,8 @@ impl World {
             Condition::TwoLeaders => (leaders.len() > 1).then(|| leaders[0].0),
             Condition::Membership => {
                 let is_joint = |roster: &Roster| roster.membership.is_joint();
-                let is_changing = self.is_changing_members() || self.rosters().iter().any(is_joint);
+                let is_changing =
+                    world.is_changing_members() || world.rosters().iter().any(is_joint);
                 is_changing.then_some(*leader)
             }
         }
