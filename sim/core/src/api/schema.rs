@@ -2,7 +2,11 @@
 
 use std::fmt;
 
-use sisyphus::rpc::proto::{etcdserverpb as pb, v3electionpb as election, v3lockpb as lock};
+use sisyphus::rpc::{
+    etcd::is_not_done,
+    proto::{etcdserverpb as pb, v3electionpb as election, v3lockpb as lock},
+};
+use tonic::{Code, Status};
 
 use crate::trace::describe_api_message;
 
@@ -119,6 +123,14 @@ impl ApiRequest {
     /// Returns true if the call waits for its turn in a queue.
     pub fn is_blocking(&self) -> bool {
         matches!(self, ApiRequest::Lock(_) | ApiRequest::Campaign(_))
+    }
+
+    /// Returns true if the call asks for a snapshot, and its node is unavailable. It says so with another code, because etcd's
+    /// client would repeat the call without end.
+    pub fn is_refused_snapshot(&self, status: &Status) -> bool {
+        matches!(self, ApiRequest::Snapshot(_))
+            && status.code() == Code::FailedPrecondition
+            && is_not_done(status)
     }
 
     /// Returns true if the call adds, removes, updates or promotes a member.

@@ -302,8 +302,8 @@ impl MemberOperator {
         let url = peer_url(name);
         let members = world.agreed_roster().members;
         let new = members.iter().find(|it| it.peer.as_ref() == Some(&url))?.id;
-        // A cluster that has lost writes may assign an id again.
-        if world.is_beyond() && world.nodes.lock().contains_key(&new) {
+        // A cluster that has lost writes may assign an id again. After a violation the operator has not insisted.
+        if world.has_failed() || world.is_beyond() && world.nodes.lock().contains_key(&new) {
             return None;
         }
         if !world.drives.contains_key(&new) {

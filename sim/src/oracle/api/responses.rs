@@ -51,7 +51,7 @@ impl ApiOracles {
         }
         if result
             .as_ref()
-            .is_err_and(|status| self.is_unserved(status))
+            .is_err_and(|status| self.is_unserved(&facts.request, status))
         {
             return Ok(());
         }
@@ -96,7 +96,7 @@ impl ApiOracles {
     }
 
     /// Returns true if an error says that the cluster could not execute the call, as faults may cause at any time.
-    fn is_unserved(&self, status: &Status) -> bool {
+    fn is_unserved(&self, request: &ApiRequest, status: &Status) -> bool {
         let says = |text| status.message().contains(text);
         match status.code() {
             Code::Unavailable => !says(NO_LEADER),
@@ -108,7 +108,7 @@ impl ApiOracles {
                     || !self.is_calm && is_shortage && is_not_done(status)
             }
             Code::FailedPrecondition => {
-                says("needs cluster version") || says("the data of a lone survivor")
+                says("needs cluster version") || request.is_refused_snapshot(status)
             }
             _ => false,
         }
