@@ -111,7 +111,8 @@ impl Raft {
         let own = self.shared.report(false).committed;
         let has_returned = |id| was_removed(id) && !own.membership.contains(id);
         let mut members = report.committed.membership.members().into_iter();
-        if report.committed.at > own.at && !self.has_leader() && members.any(has_returned) {
+        let is_later = report.committed.at > own.at && self.is_plausible(report.committed.at.term);
+        if is_later && !self.has_leader() && members.any(has_returned) {
             self.give_way(notice.from, own.at);
         }
     }
