@@ -2,9 +2,8 @@
 //!
 //! * The only call of a connection is never refused for its share.
 //! * A large result has its memory.
-//! * All memory returns.
 //!
-//! The oracles of the API check that a refused call has no effect.
+//! The oracles of the API check that a refused call has no effect, and the judge that all memory returns.
 
 use std::{sync::Arc, time::Duration};
 

@@ -133,13 +133,13 @@ impl Sampler {
 
 /// The inspector of a run.
 pub(crate) struct Inspector {
-    pub(in crate::world) world: WorldLink,
+    pub(super) world: WorldLink,
     /// Images of stores that wait for their verification.
     store_images: Mutex<Vec<StoreImage>>,
 }
 
 impl Inspector {
-    pub(in crate::world) fn new(world: WorldLink) -> Arc<Self> {
+    pub(super) fn new(world: WorldLink) -> Arc<Self> {
         Arc::new(Inspector {
             world,
             store_images: Mutex::default(),

@@ -46,13 +46,13 @@ const GROWN_NODES_MAX: usize = 12;
 
 /// The operator who changes the members, and upgrades them.
 pub(crate) struct MemberOperator {
-    pub(in crate::world) world: WorldLink,
+    pub(super) world: WorldLink,
     /// Removed nodes whose machines are still on.
     lingering: Mutex<BTreeSet<NodeId>>,
 }
 
 impl MemberOperator {
-    pub(in crate::world) fn new(world: WorldLink) -> Arc<Self> {
+    pub(super) fn new(world: WorldLink) -> Arc<Self> {
         Arc::new(MemberOperator {
             world,
             lingering: Mutex::default(),

@@ -76,13 +76,13 @@ fn placed(mut config: Config, member: &InitialMember) -> Config {
 
 /// The outsiders and the strangers of a run.
 pub(crate) struct Outsiders {
-    pub(in crate::world) world: WorldLink,
+    pub(super) world: WorldLink,
     /// The only node at whose address something else may answer, and true while it does.
     pub(super) impersonated: Mutex<Option<(NodeId, bool)>>,
 }
 
 impl Outsiders {
-    pub(in crate::world) fn new(world: WorldLink) -> Arc<Self> {
+    pub(super) fn new(world: WorldLink) -> Arc<Self> {
         Arc::new(Outsiders {
             world,
             impersonated: Mutex::default(),

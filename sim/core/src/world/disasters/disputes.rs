@@ -31,7 +31,7 @@ const LOOKS_MAX: u32 = 240;
 
 /// The falsifier of states, and the operator who ends the disputes about them.
 pub(crate) struct Falsifier {
-    pub(in crate::world) world: WorldLink,
+    pub(super) world: WorldLink,
 }
 
 impl Falsifier {
