@@ -102,18 +102,23 @@ impl Gateway {
         }
         let mut patience = self.patience(context);
         loop {
-            if let Ok(result) = timeout(patience, &mut read).await {
+            // The deadline of a call in a queue is far away, and a repair may replace the replica long before.
+            let step = patience.min(self.election_timeout());
+            if let Ok(result) = timeout(step, &mut read).await {
                 return Ok(result);
             }
-            if let Some(shard) = reader.lagging_shard(needed()) {
-                return Err(GatewayError::Unavailable(Reason::ShardBehind(shard)));
+            patience -= step;
+            if patience.is_zero() {
+                if let Some(shard) = reader.lagging_shard(needed()) {
+                    return Err(GatewayError::Unavailable(Reason::ShardBehind(shard)));
+                }
+                // A long scan has no deadline here.
+                patience = self.request_timeout();
             }
             // Nobody repeats its queries to other nodes any more.
             if reader.is_gone() {
                 return Err(GatewayError::Unavailable("this node is stopping".into()));
             }
-            // A long scan has no deadline here.
-            patience = self.request_timeout();
         }
     }
 
