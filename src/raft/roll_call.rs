@@ -34,6 +34,10 @@ pub(super) const NO_LOG: LogPosition = LogPosition { term: 1, index: 1 };
 /// Any longer would only delay the election beside a candidate that receives nothing.
 const UNASKED_PERCENT: u64 = 350;
 
+/// The number of questions within the patience, while the replica has a leader. They only keep the reports from expiring. Each
+/// has three answers, which a slow leader sends all at once, ahead of its entries.
+const QUESTIONS_BESIDE_LEADER: u64 = 4;
+
 /// The state of a roll call. The default is that of a replica which neither asks nor reports.
 #[derive(Debug, Default)]
 pub(super) struct RollCall {
@@ -234,10 +238,13 @@ impl SharedState {
             let has_past = self.term > 0 || self.is_reopened;
             call.is_incomplete |= has_past && (is_alone || !silent.is_empty());
         }
-        if call
-            .ticks
-            .is_multiple_of(self.config.heartbeat_ticks.into())
-        {
+        let heartbeat = u64::from(self.config.heartbeat_ticks);
+        let interval = if call.is_waiting() || self.leaderless_ticks > 0 {
+            heartbeat
+        } else {
+            heartbeat.max(call.patience / QUESTIONS_BESIDE_LEADER)
+        };
+        if call.ticks.is_multiple_of(interval) {
             self.ask_voters();
         }
     }
