@@ -38,11 +38,6 @@ impl Backoff {
         }
     }
 
-    /// Returns true if the pause is longer than at first.
-    pub fn has_grown(&self) -> bool {
-        self.doublings > 0
-    }
-
     /// Counts a tick. It is calm if a shorter pause would have done no harm.
     pub fn tick(&mut self, is_calm: bool, least_ticks: u32) {
         self.calm_ticks = if is_calm { self.calm_ticks + 1 } else { 0 };

@@ -9,6 +9,9 @@
 
 use crate::node::replica::backoff::Backoff;
 
+/// The time for which a long delay counts as recent, as a multiple of the first patience.
+const SLOW_PATIENCES: u32 = 10;
+
 /// The state of the system group at a tick, as this node sees it.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct SystemSigns {
@@ -31,6 +34,8 @@ pub(super) struct SystemWatch {
     stalled_ticks: u32,
     /// The length of the present delay in ticks: of that stall, or of a request for revisions.
     delay_ticks: u32,
+    /// The number of ticks for which the last long delay still counts.
+    slow_ticks: u32,
     patience: Backoff,
     tenure: Backoff,
 }
@@ -55,6 +60,11 @@ impl SystemWatch {
             self.patience.grow_beyond(before.saturating_mul(2), least);
         }
         self.patience.tick(delay < patience / 4, least);
+        self.slow_ticks = if delay > least / 2 {
+            SLOW_PATIENCES * least
+        } else {
+            self.slow_ticks.saturating_sub(1)
+        };
 
         let lacks_leader = signs.leaderless_ticks > least || signs.is_unheard;
         let is_cut_off = lacks_leader || signs.has_timed_out || self.stalled_ticks >= patience;
@@ -65,7 +75,7 @@ impl SystemWatch {
 
     /// Returns true if the system group has lately had long delays. An election would have them too.
     pub fn is_slow(&self) -> bool {
-        self.patience.has_grown()
+        self.slow_ticks > 0
     }
 
     /// Records that this replica has begun to hand the shard over.
@@ -98,8 +108,12 @@ mod tests {
             assert_eq!(stall(&mut watch, ticks), None);
         }
         assert_eq!(stall(&mut watch, 1_000), Some(160));
+        (0..200).for_each(|_| _ = stall(&mut watch, 0));
+        assert!(
+            !watch.is_slow(),
+            "one hang does not stop the balancing for long"
+        );
         (0..2_000).for_each(|_| _ = stall(&mut watch, 0));
-        assert!(!watch.is_slow());
         assert_eq!(stall(&mut watch, 1_000), Some(20), "the disk was fast");
     }
 
