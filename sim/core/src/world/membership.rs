@@ -182,7 +182,9 @@ impl MemberOperator {
     /// Returns whether the cluster can do without `node`.
     fn may_remove(&self, node: NodeId) -> bool {
         let world = &self.world.get();
-        let voters = &world.agreed_roster().membership.voters - &[node].into();
+        let mut voters = world.agreed_roster().membership.voters;
+        // A forced cluster lists its former members until it has applied its first entry.
+        voters.retain(|other| *other != node && world.is_present(*other));
         let impaired = &voters & &world.impaired();
         world.is_present(node) && voters.len() > 1 && 2 * impaired.len() < voters.len()
     }
