@@ -206,6 +206,13 @@ impl Raft {
         shared.ask_voters();
     }
 
+    /// Keeps the election timer from running during the roll call. To be called once in every tick.
+    pub fn hold_timer(&mut self) {
+        if self.shared.roll_call.is_waiting() {
+            self.shared.restart_timer();
+        }
+    }
+
     /// Has the replica leap before it supports a candidate, because another cluster may have continued the same log.
     pub fn suspect_lost_history(&mut self) {
         self.shared.roll_call.is_incomplete = true;

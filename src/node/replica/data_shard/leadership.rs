@@ -35,6 +35,9 @@ impl FirstElection {
         let first = preferred.filter(|id| voters.contains(id));
         if first.or(voters.first().copied()) == Some(group.outbox.node) {
             group.raft.campaign(group.now_us());
+        } else {
+            // Otherwise all who have waited for the last voter would campaign at once, and divide the votes.
+            group.raft.hold_timer();
         }
     }
 }
