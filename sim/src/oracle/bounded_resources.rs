@@ -62,7 +62,7 @@ pub(super) struct ResourceBounds {
     pub log_bytes: u64,
     /// Bytes of memtables.
     pub memtable_bytes: u64,
-    /// Bytes of entries in flight to one follower.
+    /// Bytes of entries in flight to one follower, beside the largest one.
     pub in_flight_bytes: u64,
     /// Bytes of a version in a table.
     pub version_bytes: u64,
@@ -94,7 +94,7 @@ impl ResourceBounds {
             version_bytes: value_bytes + VERSION_BYTES,
             in_flight_bytes: most(|limits| limits.inflight_bytes_max as u64)
                 + most(|limits| limits.append_bytes_max as u64)
-                + 2 * entry_bytes,
+                + entry_bytes,
         }
     }
 
@@ -144,6 +144,9 @@ impl BoundedResources {
         let Body::Append { entries, .. } = &message.body else {
             return Ok(());
         };
+        if entries.is_empty() {
+            return Ok(());
+        }
         let in_flight = self
             .in_flight
             .entry((shard, message.from, message.to))
@@ -154,15 +157,14 @@ impl BoundedResources {
                 entry.payload.data().len() as u64 + ENTRY_BYTES,
             );
         }
-        let bytes: u64 = match entries.is_empty() {
-            true => 0,
-            false => in_flight.values().sum(),
-        };
+        // A single entry may be larger than any limit of an append, as the decision of a large transaction is.
+        let largest = in_flight.values().max().copied().unwrap_or(0);
+        let bytes = in_flight.values().sum::<u64>() - largest;
         if bytes <= self.bytes_max {
             return Ok(());
         }
         let what = format!(
-            "{} has {bytes} bytes in flight to {}, but at most {} are allowed",
+            "in {shard}, {} has {bytes} bytes in flight to {} beside its largest entry, but at most {} are allowed",
             message.from, message.to, self.bytes_max
         );
         Err(Violation::new("MEM", what))

@@ -24,6 +24,7 @@ use super::{
     encoding::{ExpectedError, RightAnswer, key_value},
     entries::CausedEntry,
     reads::ReadCheck,
+    requests::natural,
 };
 use crate::oracle::reference::ReferenceStore;
 
@@ -240,15 +241,24 @@ fn read_errors(check: &ReadCheck<'_>, name: &Bytes) -> Vec<RightAnswer> {
 /// Returns the leaders of an election, except for the one whose key was last changed at `told`.
 fn leaders(check: &ReadCheck<'_>, name: &Bytes, told: Option<Revision>) -> Vec<RightAnswer> {
     let mut expected = read_errors(check, name);
+    let window = check.window;
+    let first = window.reference.at(window.start.fresh).revision();
+    let shown = natural(check.header.0.revision);
     expected.extend(
         check.each_at_header(check.window.start.fresh, |moment, caller| {
             moment.users().check(caller, Access::Read, &queue(name))?;
-            let leader = head(moment.store, name, moment.revision())
-                .filter(|kv| Some(kv.mod_revision) != told);
+            // With shards, a read that the leader executes has a revision of its own, inside a batch.
+            let revision = if (first..=moment.revision()).contains(&shown) {
+                shown
+            } else {
+                moment.revision()
+            };
+            let leader =
+                head(moment.store, name, revision).filter(|kv| Some(kv.mod_revision) != told);
             let leader =
                 leader.ok_or_else(|| ExpectedError::new(Code::Unknown, "election: no leader"))?;
             let response = election::LeaderResponse {
-                header: check.header.at(moment.revision()),
+                header: check.header.at(revision),
                 kv: Some(key_value(leader)),
             };
             Ok(match check.window.facts.request {
