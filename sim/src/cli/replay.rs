@@ -85,8 +85,11 @@ fn replay_cluster(plan: &Plan, trace: bool) -> Replayed {
         .iter()
         .enumerate()
         .filter(|(place, _)| !has_struck(*place));
-    let idle = idle
-        .map(|(place, fault)| format!("faults[{place}] found no trigger or no target: {fault}\n"));
+    let idle = idle.map(|(place, fault)| {
+        format!(
+            "faults[{place}] did not strike, for lack of a trigger, a target or time: {fault}\n"
+        )
+    });
     let idle = String::from_iter(idle);
     let text = format!(
         "{result}{idle}{loss}client operations: {done} done, {failed} not done, {unknown} unknown\n\

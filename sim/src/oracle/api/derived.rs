@@ -23,14 +23,24 @@ pub(in crate::oracle) fn check_settings(
     match first.filter(|_| applied >= reference.at(0).index && differences.all(|it| it.is_some())) {
         Some(what) => Err(Violation::new(
             "AUD",
-            format!("after entry {applied}, {node} has other {what} than the log"),
+            format!("after entry {applied}, {node} has {what}"),
         )),
         None => Ok(()),
     }
 }
 
-/// Returns the name of a part that differs.
-fn difference(moment: StoreMoment<'_>, reader: &Reader) -> Option<&'static str> {
+/// Describes a part that differs.
+fn difference(moment: StoreMoment<'_>, reader: &Reader) -> Option<String> {
+    let (own, due) = (
+        (reader.revision(), reader.compacted()),
+        (moment.revision(), moment.compacted()),
+    );
+    if own != due {
+        return Some(format!(
+            "revision {} and a history from {} on, but the log leads to {} and {}",
+            own.0, own.1, due.0, due.1
+        ));
+    }
     let (settings, users) = (reader.settings(), moment.users());
     let auth = &settings.auth;
     let has_user = |(name, user): (&String, &crate::oracle::reference::ReferenceUser)| {
@@ -45,10 +55,6 @@ fn difference(moment: StoreMoment<'_>, reader: &Reader) -> Option<&'static str> 
                 .eq(users.roles[name].clone())
     };
     let parts = [
-        (
-            "revisions",
-            (reader.revision(), reader.compacted()) == (moment.revision(), moment.compacted()),
-        ),
         (
             "alarms",
             settings.alarms == *moment.alarms()
@@ -72,7 +78,7 @@ fn difference(moment: StoreMoment<'_>, reader: &Reader) -> Option<&'static str> 
     parts
         .into_iter()
         .find(|(_, is_equal)| !is_equal)
-        .map(|(name, _)| name)
+        .map(|(name, _)| format!("other {name} than the log"))
 }
 
 /// Compares what each user may read of the ranges of all roles, with a login of today and with the oldest one.

@@ -93,9 +93,11 @@ impl WatchStream {
         found: &pb::WatchResponse,
     ) -> OracleResult {
         self.was_ahead |= self.may_go_ahead(opened.reference);
-        if let Some(watch) = self.watches.get_mut(&found.watch_id) {
+        // A cancellation removes the watch.
+        let request = self.watches.get_mut(&found.watch_id).map(|watch| {
             watch.silence = Duration::ZERO;
-        }
+            watch.request.clone()
+        });
         let plain = pb::WatchResponse {
             header: header.local(),
             watch_id: found.watch_id,
@@ -111,7 +113,10 @@ impl WatchStream {
             .and_then(|expected| ensure(expected == *found, || describe_fault(found, &expected)));
         checked.map_err(|what| {
             let response = describe_api_message(found);
-            Violation::new("WAT", format!("{what}\nfound:    {response}"))
+            let watch = request.map_or_else(String::new, |it| {
+                format!("\nwatch:    {}", describe_api_message(&it))
+            });
+            Violation::new("WAT", format!("{what}\nfound:    {response}{watch}"))
         })
     }
 
@@ -126,12 +131,12 @@ impl WatchStream {
             }
             ensure(!self.is_owed(&request), || {
                 format!(
-                    "it overtakes the response to {}",
+                    "a response overtakes the one to the earlier request {}",
                     describe_api_message(&request)
                 )
             })?;
         }
-        Err("no request asks for it".to_owned())
+        Err("a response comes that no request has asked for".to_owned())
     }
 
     /// Returns true if the watch of a single key may get beyond the others, because a shard has stalled.
@@ -217,7 +222,7 @@ impl WatchStream {
         let revision = revision_of(&plain);
         ensure(
             revision >= opened.reference.at(start.caught_up).revision(),
-            || "the revision is an old one".to_owned(),
+            || format!("a response shows revision {revision}, although its node had a later one"),
         )?;
         let next = Some(natural(request.start_revision))
             .filter(|start| *start > 0)
@@ -288,7 +293,11 @@ impl WatchStream {
             let may_lag = reference.now().shards().is_some();
             ensure(
                 may_lag || revision >= reference.at(start.local).revision(),
-                || "the revision is an old one".to_owned(),
+                || {
+                    format!(
+                        "a response shows revision {revision}, although its node had a later one"
+                    )
+                },
             )?;
         } else {
             let watch = self.watches.get(&id).ok_or("there is no such watch")?;
@@ -309,7 +318,10 @@ impl WatchStream {
                 )
             })?;
             ensure(watch.next <= revision + 1, || {
-                format!("a watch is at revision {}", watch.next)
+                format!(
+                    "a response reports progress up to revision {revision}, although a watch continues only at revision {}",
+                    watch.next
+                )
             })?;
             watch.next = revision + 1;
         }
@@ -340,11 +352,13 @@ impl WatchStream {
         let is_permitted =
             permissions(opened, &watch.keys, reached.max(watch.created)).any(|it| it.is_ok());
         ensure(is_permitted, || {
-            "the caller may not read these keys any more".to_owned()
+            let event = found.events.first().map(describe_event).unwrap_or_default();
+            format!("{event} is sent, although the caller has lost the permission to read it")
         })?;
         let mut events = watch.expected(reference, revision);
         events.drain(..watch.fragments.min(events.len()));
-        let fragment = watch.request.fragment && found.events.len() < events.len();
+        let fragment =
+            watch.request.fragment && found.fragment && found.events.len() < events.len();
         if fragment {
             events.truncate(found.events.len());
         }

@@ -87,6 +87,7 @@ pub(super) fn key_events(run: &FailedRun<'_>) -> Vec<KeyEvent> {
         "AUD" => storage_audit(run),
         "PAN" => files::unreadable(run),
         "DUR" => history::lost_write(run),
+        "LIVE" if run.message.starts_with("`Watch`") => calls::wrong_watch(run),
         "LIVE" => protocol::no_progress(run),
         "WAT" => calls::wrong_watch(run),
         _ => Vec::new(),
