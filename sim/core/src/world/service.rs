@@ -52,21 +52,27 @@ impl World {
     /// Judges the error of a request that `node` owed. The other oracles judge those that refuse the request itself.
     pub(crate) fn service_failed(
         &self,
-        OwedRequest { began_us }: OwedRequest,
+        owed: OwedRequest,
         node: NodeId,
         request: impl Display,
         status: &Status,
     ) {
-        let (code, error) = (status.code(), status.message());
-        let is_unserved = matches!(
-            code,
-            Code::Unavailable | Code::DeadlineExceeded | Code::Internal
-        );
+        use Code::{DeadlineExceeded, Internal, Unavailable};
+        if matches!(status.code(), Unavailable | DeadlineExceeded | Internal) {
+            let error = status.message();
+            self.service_refused(
+                owed,
+                format!("{node} does not execute `{request}`: {error}"),
+            );
+        }
+    }
+
+    /// Reports an owed request that was not served, unless a fault or a take-over has begun meanwhile.
+    pub(crate) fn service_refused(&self, OwedRequest { began_us }: OwedRequest, what: String) {
         let is_new = |shard| self.group(shard, |it| it.founding.led_us >= Some(began_us));
-        let was_held = || self.is_taking_over() || self.data_shards().into_iter().any(is_new);
-        if is_unserved && self.is_faultless() && !was_held() {
-            let what = format!("without any fault, {node} does not execute `{request}`: {error}");
-            self.report(Violation::new("LIVE", what));
+        let was_held = self.is_taking_over() || self.data_shards().into_iter().any(is_new);
+        if self.is_faultless() && !was_held {
+            self.report(Violation::new("LIVE", format!("without any fault, {what}")));
         }
     }
 

@@ -201,6 +201,8 @@ impl StringClient {
             let text = commands.join("; ").replace('|', " ");
             json!({ "op": null, "operation": self.operation, "writes": false, "may_be_old": false, "text": text })
         });
+        let owed = world.owe_service(COMMAND_TIMEOUT.as_millis() as u64);
+        let owed = owed.map(|owed| (owed, commands.join("; ").replace('|', " ")));
         let replies = self.connect(|mut session, _| async move {
             let mut replies = Vec::new();
             for part in commands.split(String::is_empty) {
@@ -212,6 +214,12 @@ impl StringClient {
             replies
         });
         let replies = replies.await.unwrap_or_else(|reply| vec![reply; count]);
+        let is_late = |it: &&RedisReply| it.is_error("TRYAGAIN") || it.is_error("UNKNOWN");
+        if let Some(((owed, request), reply)) = owed.zip(replies.iter().find(is_late))
+            && !self.is_out_of_time()
+        {
+            world.service_refused(owed, format!("`{request}` is answered with {reply}"));
+        }
         let (kind, end) = match replies.last() {
             Some(last) if is_refusal(last) => ("not-done", Certainty::NotDone),
             Some(last) if last.is_error("UNKNOWN") => ("unknown", Certainty::Unknown),
