@@ -210,17 +210,12 @@ impl Judge {
         for node in nodes {
             for (key, expected) in &mut *counts {
                 let query = Query::of(KeyRange::single(key.clone()));
-                let found = loop {
-                    if let Some(Ok(found)) = self.read_keys(*node, query.clone()).await {
-                        break found;
-                    }
-                    world
-                        .pause_owed(
-                            deadline,
-                            format!("{node} does not read the recovered shard"),
-                        )
-                        .await?;
+                let read = || async {
+                    let found = self.read_keys(*node, query.clone()).await;
+                    (found.and_then(Result::ok))
+                        .ok_or_else(|| format!("{node} does not read the recovered shard"))
                 };
+                let found = world.retry(deadline, read).await?;
                 if found != *expected.get_or_insert(found) {
                     let what = format!(
                         "after a recovery {node} finds {found} of the key {}",
