@@ -12,10 +12,10 @@ pub const COMMAND_BYTES_MAX: usize = 56 << 20;
 
 /// The most bytes by which the writes in a decision may exceed their request. Before cluster version 5 each shard gets its own copy
 /// of a deleted range, so a small request could otherwise cost as much as the largest value.
-pub(super) const COPIED_BYTES_MAX: usize = 8_000_000;
+const COPIED_BYTES_MAX: usize = 8_000_000;
 
 /// The most bytes of stored values that the puts of one transaction may keep, from cluster version 5 on. It holds them all in memory.
-pub(super) const KEPT_BYTES_MAX: usize = 34_000_000;
+const KEPT_BYTES_MAX: usize = 34_000_000;
 const _: () = assert!(KEPT_BYTES_MAX >= crate::config::VALUE_BYTES_MAX);
 
 /// The size from which on a value is stored apart from its key, and only once while it stays the same, in bytes. No outcome depends on it.
@@ -25,6 +25,16 @@ pub const SEPARATE_VALUE_BYTES: usize = 512;
 /// it slices have several slices.
 pub(super) fn deletion_bytes(usual: usize) -> usize {
     rare::bound("the memory of deletions", usual, 64)
+}
+
+/// Returns the most bytes by which the writes in a decision may exceed their request.
+pub fn copied_bytes_max() -> usize {
+    rare::bound("the copies in a decision", COPIED_BYTES_MAX, 8)
+}
+
+/// Returns the most bytes of stored values that the puts of one transaction may keep.
+pub fn kept_bytes_max() -> usize {
+    rare::bound("the kept values of a transaction", KEPT_BYTES_MAX, 512)
 }
 
 /// Returns the size of the largest command that decides a transaction over several slots, in bytes.
@@ -82,7 +92,7 @@ impl Bounds {
 
     /// Returns these bounds as they are from `version` on. A later release that changes one adds its
     /// version here.
-    pub const fn at(self, version: u32) -> Self {
+    pub fn at(self, version: u32) -> Self {
         match version {
             TEST_VERSION.. => Bounds {
                 session_outcome_bytes_max: self.session_outcome_bytes_max / 2,
@@ -93,7 +103,7 @@ impl Bounds {
                 ..self.at(since::REPEATED_VALUES)
             },
             since::REPEATED_VALUES.. => Bounds {
-                kept_bytes_max: KEPT_BYTES_MAX,
+                kept_bytes_max: kept_bytes_max(),
                 ..self.at(since::WHOLE_RANGES)
             },
             since::WHOLE_RANGES.. => Bounds {

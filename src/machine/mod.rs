@@ -74,7 +74,10 @@ pub use auth::{
     ROOT, User,
 };
 #[doc(hidden)]
-pub use bounds::{COMMAND_BYTES_MAX, REPLY_BYTES_MAX, SEPARATE_VALUE_BYTES, decision_bytes_max};
+pub use bounds::{
+    COMMAND_BYTES_MAX, REPLY_BYTES_MAX, SEPARATE_VALUE_BYTES, copied_bytes_max, decision_bytes_max,
+    kept_bytes_max,
+};
 pub use command::{
     Command, Compare, KeyRange, KeyValue, Op, OpResult, Outcome, Page, Query, RangeEnd, Refusal,
     Relation, Reply, Request, TXN_DEPTH_MAX, Target, Txn, decode_outcome, encode_outcome,

@@ -7,13 +7,14 @@ use bytes::Bytes;
 use super::prefix_of;
 use crate::{
     Consistency, Gateway, GatewayResult, RangePages, RequestContext,
+    env::rare,
     machine::{Caller, KeyRange, Query, RangeEnd},
     types::key_after,
 };
 
 /// The keys, and their bytes with the values, after which a part of the scan ends.
-const PART_KEYS_MAX: u64 = 50_000;
-const PART_BYTES_MAX: u64 = 32 << 20;
+const PART_KEYS_MAX: usize = 50_000;
+const PART_BYTES_MAX: usize = 32 << 20;
 
 /// The number of prefixes in the result of a part.
 const PREFIXES_MAX: usize = 200;
@@ -72,14 +73,15 @@ impl Gateway {
             let Some(last) = kvs.last().filter(|_| !pages.is_complete()) else {
                 break None;
             };
-            let is_full = total.keys >= PART_KEYS_MAX || total.bytes >= PART_BYTES_MAX;
+            let is_full = total.keys >= rare::bound("the keys of a part", PART_KEYS_MAX, 1) as u64
+                || total.bytes >= rare::bound("the size of a part", PART_BYTES_MAX, 64) as u64;
             if is_full || self.remaining(&context) < reserve {
                 break Some(key_after(&last.key).into());
             }
         };
         let mut prefixes = Vec::from_iter(sizes);
         prefixes.sort_by_key(|(_, size)| Reverse(size.bytes));
-        prefixes.truncate(PREFIXES_MAX);
+        prefixes.truncate(rare::bound("the prefixes of a part", PREFIXES_MAX, 1));
         Ok(PrefixSizes { prefixes, next })
     }
 }

@@ -6,7 +6,7 @@ use super::Reply;
 use crate::{
     machine::{
         AuthError,
-        bounds::{COPIED_BYTES_MAX, KEPT_BYTES_MAX},
+        bounds::{copied_bytes_max, kept_bytes_max},
         decision_bytes_max,
     },
     types::{RequestId, Revision},
@@ -105,12 +105,12 @@ pub enum Refusal {
 
 /// Returns the cause and the remedy for exceeding a bound on bytes.
 fn too_large(bytes_max: u64) -> String {
-    if bytes_max == COPIED_BYTES_MAX as u64 {
+    if bytes_max == copied_bytes_max() as u64 {
         format!(
             "more than {bytes_max} bytes of deleted ranges would be copied for the shards of one transaction: use fewer \
              operations, or shorter bounds"
         )
-    } else if bytes_max == KEPT_BYTES_MAX as u64 {
+    } else if bytes_max == kept_bytes_max() as u64 {
         format!(
             "more than {bytes_max} bytes of values would be kept by one transaction: change the leases of fewer keys at a time"
         )

@@ -120,7 +120,8 @@ impl Reader {
             let mut out = ARCHIVED.to_vec();
             put_bytes(&mut out, entries[place].payload.data());
             let unchanged = out.len();
-            while out.len() <= ENTRY_BYTES_MAX {
+            let entry_bytes_max = rare::bound("an archived entry", ENTRY_BYTES_MAX, 2 << 10);
+            while out.len() <= entry_bytes_max {
                 if let Some(change) = changes.front().filter(|it| it.revision <= through) {
                     put_change(&mut out, change);
                     changes.pop_front();
@@ -135,7 +136,7 @@ impl Reader {
                     }
                 }
             }
-            if out.len() > ENTRY_BYTES_MAX || bytes >= bytes_max {
+            if out.len() > entry_bytes_max || bytes >= bytes_max {
                 entries.truncate(place);
                 return Ok(place > 0);
             }

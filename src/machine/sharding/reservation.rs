@@ -11,7 +11,7 @@ use super::{
 use crate::{
     Bounds, Command, CommandTag, MachineError, Outcome, Reader, Refusal, Request, Txn,
     auth::check_txn,
-    bounds::COPIED_BYTES_MAX,
+    bounds::copied_bytes_max,
     command::is_txn,
     decision_bytes_max, encode_outcome,
     env::rare,
@@ -186,8 +186,8 @@ impl ReservedBatch {
             Ok(Some(refuse(Refusal::ReplyTooLarge { bytes_max })))
         };
         // The parts share the bytes of the request until they are encoded, which could take gigabytes.
-        if parts.content_bytes > request.bytes + COPIED_BYTES_MAX {
-            return too_large(COPIED_BYTES_MAX);
+        if parts.content_bytes > request.bytes + copied_bytes_max() {
+            return too_large(copied_bytes_max());
         }
         let decision = request.decision(revision, parts.finish().await, &Ok(planned.reply));
         if decision.len() > decision_bytes_max() {

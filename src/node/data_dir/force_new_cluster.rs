@@ -23,7 +23,7 @@ use std::{io::ErrorKind, ops::RangeInclusive, sync::Arc};
 use crate::{
     cluster::Members,
     config::Limits,
-    env::{Clock, Disk, DiskResult, Overlay, read_past_bad_sectors, task::boxed},
+    env::{Clock, Disk, DiskResult, Overlay, rare, read_past_bad_sectors, task::boxed},
     machine::Machine,
     node::{
         LOG_DIR, LogStore, StartError,
@@ -199,8 +199,9 @@ pub async fn former_data_dirs(disk: &Arc<dyn Disk>) -> DiskResult<Vec<u64>> {
         Err(error) if error.kind == ErrorKind::NotFound => return Ok(Vec::new()),
         opened => opened?,
     };
-    let start = file.length().await?.saturating_sub(READ_BYTES_MAX as u64);
-    let end = read_past_bad_sectors(file.as_ref(), start, READ_BYTES_MAX).await?;
+    let bytes = rare::bound("the end of a record of recoveries", READ_BYTES_MAX, 1 << 10);
+    let start = file.length().await?.saturating_sub(bytes as u64);
+    let end = read_past_bad_sectors(file.as_ref(), start, bytes).await?;
     let text = String::from_utf8_lossy(&end);
     let ids = text.split(FORMER_ID).skip(1);
     let ids = ids.filter_map(|rest| u64::from_str_radix(rest.get(..16)?, 16).ok());

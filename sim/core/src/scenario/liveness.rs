@@ -108,6 +108,7 @@ impl Judge {
         self.await_agreement(deadline).await?;
         counted(world.inspector.inspect().await)?;
         let last = self.read_all(deadline).await?;
+        self.check_prefix_sizes().await?;
         world.redis.check_logins().await?;
         // Meanwhile a node may have proposed an entry of its own.
         self.await_agreement(world.deadline()).await?;

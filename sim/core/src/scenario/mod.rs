@@ -7,7 +7,7 @@
 //!    Every stream and every blocking call makes progress ([`calls`]), and the shards get their replicas ([`placement`]).
 //!    Further faults may strike the settled cluster ([`outages`]). Then it may have a [skewed load](skew), or be [idle](idle_hours).
 //!    The [health] reports show each outage, and nothing after it. The [archive of shards](shard_archive) is restored.
-//! 4. **Audit** ([`audit`]): final reads, the history of all clients, and the contents and files of every store.
+//! 4. **Audit** ([`audit`]): final reads, the [sizes of prefixes](prefixes), the history of all clients, and the contents and files of every store.
 //! 5. **Restart** of all nodes, which must change nothing ([`restart`]). A last fault may follow ([`finale`]).
 //!
 //! A cluster that has lost writes or a majority for good owes less ([`beyond`]). [`requests`] has the requests of all checks.
@@ -21,8 +21,8 @@ mod health;
 mod idle_hours;
 mod liveness;
 mod outages;
-
 mod placement;
+mod prefixes;
 mod quorum_outages;
 mod requests;
 mod restart;

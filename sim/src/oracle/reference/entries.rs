@@ -5,6 +5,8 @@
 
 use std::sync::Arc;
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use sisyphus::{
     gateway::SHARD,
@@ -213,7 +215,8 @@ impl ReferenceStore {
             && txn.keys_of_sequence().all(is_own)
             && (moment.evaluate(&conditions, u64::MAX)).is_ok_and(|(_, reply)| reply.succeeded)
             && (txn.success.iter().flat_map(writes_of))
-                .all(|op| moment.can_have_keys(lease_of(op)));
+                .all(|op| moment.can_have_keys(lease_of(op)))
+            && moment.check_kept(moment.kept_by(txn)).is_ok();
         for step in txn.success.iter().filter(|_| holds) {
             let moment = self.before(executed, &state);
             let revision = self.latest() + 1;
@@ -240,6 +243,26 @@ impl ReferenceStore {
 }
 
 impl StoreMoment<'_> {
+    /// Returns the size of the stored values that a sequence keeps. The value of an earlier step does not count.
+    fn kept_by(self, sequence: &Txn) -> usize {
+        let mut written = BTreeSet::new();
+        let kept = |op: &Op| {
+            let (key, is_kept) = match op {
+                Op::Put { key, .. } => (key, false),
+                Op::PutLeased { key, value, .. } => (key, value.is_none()),
+                Op::Delete { keys, .. } => (&keys.start, false),
+                _ => return None,
+            };
+            let is_first = written.insert(key.clone());
+            let stored = self.store.get(key, self.revision());
+            stored
+                .filter(|_| is_first && is_kept)
+                .map(|kv| kv.value.len())
+        };
+        let writes = sequence.success.iter().flat_map(writes_of);
+        writes.filter_map(kept).sum()
+    }
+
     /// Returns the change that a write of a sequence makes at a revision; `None` if it deletes a key that does not exist.
     fn change_of(self, op: &Op, revision: Revision) -> Option<(Bytes, Option<KeyValue>)> {
         let (key, value) = match op {

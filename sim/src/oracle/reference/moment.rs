@@ -11,7 +11,7 @@ use sisyphus::{
     gateway::SHARD,
     machine::{
         Access, AuthError, Caller, Expiry, Footprint, KeyRange, KeyValue, Op, Outcome, Refusal,
-        Reply, Request, SlotMap, Txn, decision_bytes_max,
+        Reply, Request, SlotMap, Txn, copied_bytes_max, decision_bytes_max,
     },
     types::{Index, NodeId, Revision},
 };
@@ -380,16 +380,17 @@ impl<'a> StoreMoment<'a> {
 
     /// Errors: the system group has found the decision of the transaction too large. Its encoding is not modelled.
     fn check_decision(self) -> Result<(), Refusal> {
-        let too_large = Refusal::ReplyTooLarge {
-            bytes_max: decision_bytes_max() as u64,
-        };
+        let too_large = [decision_bytes_max(), copied_bytes_max()].map(|bytes| {
+            let bytes_max = bytes as u64;
+            Refusal::ReplyTooLarge { bytes_max }
+        });
         let decided = self
             .next
             .filter(|next| next.group == SHARD && self.shards().is_some());
-        match decided.is_some_and(|next| next.refusal.as_ref() == Some(&too_large)) {
-            true => Err(too_large),
-            false => Ok(()),
-        }
+        let refusal = decided.and_then(|next| next.refusal.clone());
+        refusal
+            .filter(|it| too_large.contains(it))
+            .map_or(Ok(()), Err)
     }
 
     /// Errors: no lease with this id can be granted.

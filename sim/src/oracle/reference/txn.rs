@@ -7,7 +7,7 @@ use sisyphus::{
     env::rare,
     machine::{
         Compare, KeyRange, KeyValue, Op, OpResult, Page, Query, RangeEnd, Refusal, Relation, Reply,
-        Selection, SortBy, Target, Txn, since,
+        Selection, SortBy, Target, Txn, kept_bytes_max, since,
     },
 };
 
@@ -27,6 +27,8 @@ struct Evaluator<'a> {
     reads: (u64, u64),
     /// The size of the results, and the largest one.
     bytes: (usize, usize),
+    /// The size of the stored values that its puts keep.
+    kept_bytes: usize,
 }
 
 impl StoreMoment<'_> {
@@ -40,6 +42,7 @@ impl StoreMoment<'_> {
             changes: Changes::new(),
             reads: (0, reads_max),
             bytes: (0, rare::bound("the size of a reply", 16 << 20, 256)),
+            kept_bytes: 0,
         };
         let (succeeded, results) = evaluator.txn(txn)?;
         let revision = self.revision() + u64::from(!evaluator.changes.is_empty());
@@ -51,6 +54,15 @@ impl StoreMoment<'_> {
                 results,
             },
         ))
+    }
+
+    /// Errors: the puts of one command may not keep so many bytes of stored values.
+    pub(super) fn check_kept(self, bytes: usize) -> Result<(), Refusal> {
+        let is_bounded = (self.next).is_some_and(|it| it.version >= since::REPEATED_VALUES);
+        let bytes_max = kept_bytes_max() as u64;
+        (!is_bounded || bytes as u64 <= bytes_max)
+            .then_some(())
+            .ok_or(Refusal::ReplyTooLarge { bytes_max })
     }
 
     /// Returns the result of a read outside of a transaction.
@@ -168,6 +180,10 @@ impl Evaluator<'_> {
         };
         if !self.moment.can_have_keys(kv.lease) {
             return Err(Refusal::LeaseNotFound(kv.lease));
+        }
+        if value.is_none() {
+            self.kept_bytes += kv.value.len();
+            self.moment.check_kept(self.kept_bytes)?;
         }
         self.change(key, Some(kv))?;
         let previous = before.filter(|_| want_previous).cloned();
