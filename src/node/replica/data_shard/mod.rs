@@ -173,13 +173,13 @@ impl DataDuties {
                 is_current.then(|| placed.place.clone())
             });
         match place.flatten() {
-            Some(place) if has_only(group.raft.membership(), &place) => {
-                if !self.system_watch.is_slow() {
-                    self.balancing.hand_over(group, place.leader);
-                }
+            Some(place) if !has_only(group.raft.membership(), &place) => {
+                self.change_members(group, &place)
             }
-            Some(place) => self.change_members(group, &place),
-            None => {}
+            Some(place) if !self.system_watch.is_slow() => {
+                self.balancing.hand_over(group, place.leader)
+            }
+            _ => {}
         }
     }
 

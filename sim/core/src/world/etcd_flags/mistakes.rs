@@ -224,7 +224,7 @@ impl MemberOperator {
         let evidence = start.evidence;
         let own = &start.flags.peers[&start.flags.name];
         let ports = Arc::new(WitnessedPorts {
-            ports: (!is_cut_off).then(|| PeerPortClient::new(&world, None)),
+            ports: (!is_cut_off).then(|| PeerPortClient::new(world, None)),
             evidence,
             own: own.clone(),
             is_informed: AtomicBool::new(evidence.is_none()),
