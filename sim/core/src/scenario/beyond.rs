@@ -71,8 +71,9 @@ impl Judge {
     async fn await_evidence(&self) -> OracleResult {
         let world = &self.world;
         let usurper = world.group(SHARD, |group| group.usurper);
-        let is_only_fault =
-            |node: &NodeId| world.impaired() == [*node].into() && world.is_sound(*node);
+        let is_only_fault = |node: &NodeId| {
+            world.impaired() == [*node].into() && world.is_sound(*node) && !world.is_lost(*node)
+        };
         let Some(node) = usurper.filter(is_only_fault) else {
             return Ok(());
         };

@@ -103,7 +103,10 @@ impl GroupRecord {
                 self.sole_voters.remove(&node);
             }
             Event::Leader { term } if Some((term, node)) > self.leader => {
-                if self.sole_voters.contains(&node) && self.membership.has_quorum(|it| it != node) {
+                // A forced cluster lists its former members until it has executed its first entry.
+                let is_other = |it| it != node && self.holders.contains_key(&it);
+                let has_grown = self.executed > 0 && self.membership.has_quorum(is_other);
+                if self.sole_voters.contains(&node) && has_grown {
                     self.usurper = Some(node);
                 }
                 let before = self.leader.replace((term, node)).map(|(_, before)| before);
