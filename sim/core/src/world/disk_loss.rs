@@ -65,7 +65,8 @@ impl World {
         self.forget_promises(node);
         let detail = || json!({ "text": format!("the disk of {node} is wiped") });
         self.note(EventSource::World, "disk-wiped", &[node.0], detail);
-        if self.agreed_roster().membership.voters == [node].into() {
+        // Before its first entry is executed, a single node is in no roster.
+        if self.agreed_roster().membership.voters == [node].into() || self.node_ids() == [node] {
             self.monitor.lock().lose_writes(self.now_us());
         }
     }
