@@ -29,7 +29,7 @@ use crate::{
     migration::{RestoredDirectory, RestoredError},
     node::{
         self, ADOPTION_MARK as MARK, MARKER_RECORD, MEMBER_DIR, MemberContents, NodeConfig,
-        SCRATCH_FILE, own_files,
+        own_files,
     },
     rng::Rng,
     types::NodeId,
@@ -83,7 +83,7 @@ impl DirectoryOpening<'_> {
         if let Some(restored) = restored {
             Box::pin(self.import(&disk, restored)).await?;
         }
-        for leftover in [MARK, ADOPTED, SCRATCH_FILE] {
+        for leftover in [MARK, ADOPTED] {
             self.remove(disk.as_ref(), leftover).await?;
         }
         // etcd ignores other files, and a job that runs in its pod can save a snapshot nowhere else.

@@ -96,6 +96,10 @@ pub(super) async fn open(
     let segment_bytes = config.limits.segment_bytes;
     let opened = LogStore::open_for(Some(config.node), disk.clone(), LOG_DIR, segment_bytes);
     let (mut store, mut logs) = opened.await?;
+    // After a power loss its name may be back, with its content.
+    if present.iter().any(|name| name == SCRATCH_FILE) {
+        disk.remove(SCRATCH_FILE).await?;
+    }
     replicas::recover(disk, &present, &mut store, &mut logs).await?;
     rewind_states(disk, &logs).await?;
     repair_marks::convert_fence(disk, logs.keys().copied(), wall_ms).await?;
