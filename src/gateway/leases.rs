@@ -2,7 +2,7 @@
 
 use std::{pin::pin, sync::atomic::Ordering};
 
-use super::{Gateway, RequestContext, SHARD, WriteReply};
+use super::{Gateway, RequestContext, SHARD, WriteReply, read::LATE_LEADER};
 use crate::{
     GatewayError, GatewayResult,
     env::task::timeout,
@@ -172,7 +172,7 @@ impl Gateway {
             let reason = match timeout(self.remaining(context), asked).await {
                 Ok(Ok(LeaseResult::Retry(reason))) => reason,
                 Ok(result) => return Ok(result?),
-                Err(_) => "no leader responded in time".to_owned(),
+                Err(_) => LATE_LEADER.to_owned(),
             };
             if !self.pause(context).await {
                 return Err(GatewayError::Unavailable(reason.into()));

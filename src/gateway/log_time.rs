@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::{Gateway, RequestContext};
+use super::{Gateway, RequestContext, read::LATE_LEADER};
 use crate::{
     GatewayError, GatewayResult,
     env::task::{Semaphore, timeout},
@@ -68,7 +68,7 @@ impl Gateway {
             return Ok(());
         }
         let turn = timeout(self.remaining(context), self.log_time.turn.acquire()).await;
-        let late = |_| GatewayError::Unavailable("no leader responded in time".into());
+        let late = |_| GatewayError::Unavailable(LATE_LEADER.into());
         let _turn = turn.map_err(late)?;
         if !self.is_log_time_confirmed() {
             Box::pin(self.confirm_log_time(context)).await?;

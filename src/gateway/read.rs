@@ -24,6 +24,9 @@ use crate::{
     types::{Revision, Term},
 };
 
+/// The reason of a request that a leader has not answered. It must not begin with "no leader", which is an error of etcd.
+pub(super) const LATE_LEADER: &str = "the wait for a leader has timed out";
+
 /// The required freshness of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Consistency {
@@ -270,7 +273,7 @@ impl Gateway {
                 }
                 Ok(Err(error)) => return Err(error),
                 Err(_) if interval.is_some() => {}
-                Err(_) => return Err(self.late_read("no leader responded in time".to_owned())),
+                Err(_) => return Err(self.late_read(LATE_LEADER.to_owned())),
             }
             if patience.is_some() && self.has_stalled_behind_leader() {
                 return Ok(None);
