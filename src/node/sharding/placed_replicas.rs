@@ -1,13 +1,10 @@
 //! A node follows the placement: it announces its zone, starts the replicas that are placed on it, and removes the others.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use super::Sharding;
 use crate::{
-    env::{
-        rare,
-        task::{sleep, timeout},
-    },
+    env::{rare, task::timeout},
     machine::{PlacedShard, PlacementChange, ShardCommand},
     node::{
         RequestError,
@@ -120,23 +117,33 @@ impl Sharding {
         let command = ShardCommand::Placement(PlacementChange::Zone(self.id(), zone));
         self.commit(command, SYSTEM_TIMEOUT).await
     }
+}
 
-    /// Removes the replicas that no shard counts on. False if that has to be tried again.
-    pub(super) async fn remove_surplus(&self) -> Result<bool, RequestError> {
-        let surplus = self.surplus_shards();
-        if surplus.is_empty() {
-            return Ok(true);
-        }
-        sleep(self.election_timeout() * LINGER_TIMEOUTS).await;
+/// The replicas that no shard counts on, each with the time of its removal in microseconds.
+#[derive(Default)]
+pub(super) struct SurplusReplicas(BTreeMap<ShardId, u64>);
+
+impl SurplusReplicas {
+    /// Removes those whose time has come. False while some are left. It never waits for them, because clients may be waiting for
+    /// the node's next step of a split.
+    pub async fn remove_due(&mut self, sharding: &Sharding) -> Result<bool, RequestError> {
+        let surplus = sharding.surplus_shards();
+        self.0.retain(|shard, _| surplus.contains(shard));
+        let now_us = sharding.node.clock.now_us();
+        let linger_us = (sharding.election_timeout() * LINGER_TIMEOUTS).as_micros() as u64;
         for shard in surplus {
-            if !self.catch_up().await {
+            if now_us < *self.0.entry(shard).or_insert(now_us + linger_us) {
+                continue;
+            }
+            if !sharding.catch_up().await {
                 return Ok(false);
             }
-            if self.surplus_shards().contains(&shard) {
+            if sharding.surplus_shards().contains(&shard) {
                 rare::probe("a node removed a replica that is placed elsewhere");
-                self.remove_replica(shard).await?;
+                sharding.remove_replica(shard).await?;
             }
+            self.0.remove(&shard);
         }
-        Ok(true)
+        Ok(self.0.is_empty())
     }
 }

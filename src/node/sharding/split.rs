@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use super::Sharding;
+use super::{Sharding, placed_replicas::SurplusReplicas};
 use crate::{
     env::{
         Disk, DiskResult, rare,
@@ -78,6 +78,7 @@ impl Sharding {
     /// Follows the splits of the system group, and its placement.
     pub(super) async fn keep_shards(self: Arc<Self>) {
         let mut progress = SplitProgress::default();
+        let mut surplus = SurplusReplicas::default();
         loop {
             let (replaced, system) = (self.node.system.replaced(), self.system());
             let reader = &system.reader;
@@ -85,7 +86,7 @@ impl Sharding {
             let tick = Duration::from_millis(self.node.config.limits.tick_ms);
             let is_complete = Box::pin(async {
                 let has_shards = progress.step(&self).await?;
-                Ok(has_shards & self.announce_zone().await & self.remove_surplus().await?)
+                Ok(has_shards & self.announce_zone().await & surplus.remove_due(&self).await?)
             });
             let is_complete: Result<bool, RequestError> = is_complete.await;
             if let Err(error) = &is_complete {

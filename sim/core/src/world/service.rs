@@ -14,8 +14,8 @@ use crate::{
     plan::{FaultKind, HEALTHY_TIMEOUT_MS},
 };
 
-/// The time from the first start of a new shard until it has a leader, in milliseconds. A voter may start so late that the others
-/// end their roll call without it.
+/// The time from the first start of a new shard until it has a leader, in milliseconds, if a split does not wait for all
+/// copies. A voter may then start so late that the others end their roll call without it.
 const TAKE_OVER_MS: u64 = 3_000;
 
 /// The time for an election among voters that all run, besides one heartbeat for their roll call: in ticks, and in milliseconds
@@ -81,20 +81,29 @@ impl World {
         let limits = &self.plan.limits;
         let ticks = u64::from(limits.heartbeat_ticks) + FIRST_ELECTION_TICKS;
         let election_ms = ticks * limits.tick_ms + FIRST_ELECTION_MS;
+        let late_ms = if self.plan.small_bounds || self.plan.buggify {
+            TAKE_OVER_MS
+        } else {
+            self.plan.election_ms() + election_ms
+        };
         for shard in self.data_shards() {
-            let founding = self.group(shard, |it| it.founding.clone());
-            let starts = || founding.started_us.values().copied();
-            let Some((first_us, last_us)) = starts().min().zip(starts().max()) else {
+            let wait = self.group(shard, |group| {
+                let founding = &group.founding;
+                let first_us = *founding.started_us.values().min()?;
+                let last_us = *founding.started_us.values().max()?;
+                let is_together = founding.started_us.len() >= founding.voters
+                    && last_us - first_us < self.plan.election_ms() * 1_000;
+                let (since_us, limit_ms) = if is_together {
+                    (last_us, election_ms)
+                } else {
+                    (first_us, late_ms)
+                };
+                let led_us = founding.led_us.unwrap_or(self.now_us());
+                Some(((led_us - since_us) / 1_000, limit_ms))
+            });
+            let Some((waited_ms, limit_ms)) = wait else {
                 continue;
             };
-            let is_together = founding.started_us.len() >= founding.voters
-                && last_us - first_us < self.plan.election_ms() * 1_000;
-            let (since_us, limit_ms) = if is_together {
-                (last_us, election_ms)
-            } else {
-                (first_us, TAKE_OVER_MS)
-            };
-            let waited_ms = (founding.led_us.unwrap_or(self.now_us()) - since_us) / 1_000;
             if waited_ms > limit_ms && self.is_faultless() {
                 let what = format!(
                     "without any fault, the new {shard} holds its requests for {waited_ms} ms before it has a leader"
