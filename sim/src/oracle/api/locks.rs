@@ -247,8 +247,9 @@ fn leaders(check: &ReadCheck<'_>, name: &Bytes, told: Option<Revision>) -> Vec<R
     expected.extend(
         check.each_at_header(check.window.start.fresh, |moment, caller| {
             moment.users().check(caller, Access::Read, &queue(name))?;
-            // With shards, a read that the leader executes has a revision of its own, inside a batch.
-            let revision = if (first..=moment.revision()).contains(&shown) {
+            // With shards an entry has several revisions, and a read may see any of them.
+            let is_shown = (first..=moment.revision()).contains(&shown);
+            let revision = if is_shown && moment.shards().is_some() {
                 shown
             } else {
                 moment.revision()
