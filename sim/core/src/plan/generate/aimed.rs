@@ -28,32 +28,43 @@ pub(super) fn add(plan: &mut Plan, rng: &mut Rng) {
         return;
     }
     let election_ms = plan.election_ms();
-    let aimed = (plan.faults.iter()).filter_map(|fault| aim_at(fault, election_ms, rng));
-    let aimed = Vec::from_iter(aimed);
+    let mut aimed = Vec::new();
+    for fault in &plan.faults {
+        let Trigger::At { ms: from_ms } = fault.when else {
+            continue;
+        };
+        for (event, steps) in steps_of(&fault.what, rng) {
+            if rng.chance(AIMED) {
+                let when = Trigger::Event {
+                    node: None,
+                    event,
+                    nth: log_uniform(rng, 1, steps),
+                    from_ms,
+                };
+                aimed.push(aim_at(when, event, election_ms, rng));
+            }
+        }
+    }
     plan.faults.extend(aimed);
 }
 
-/// Generates a fault at a step of the procedure that `fault` begins, if it begins one.
-fn aim_at(fault: &Fault, election_ms: u64, rng: &mut Rng) -> Option<Fault> {
+/// Returns the events that are steps of the procedures which a fault begins, each with its usual number.
+fn steps_of(what: &FaultKind, rng: &mut Rng) -> Vec<(NodeEvent, u64)> {
     use FaultKind::*;
-    let Trigger::At { ms: from_ms } = fault.when else {
-        return None;
-    };
-    let (event, steps) = match fault.what {
-        Move { .. } if rng.chance(0.5) => (NodeEvent::MembershipUsed, 8),
-        Grow | Shrink { .. } | Replace { .. } => (NodeEvent::MembershipUsed, 8),
-        Split { .. } | FirstSplit { .. } | Move { .. } | Drain { .. } => {
-            (*rng.pick(&REPLICA_STEPS), 60)
-        }
-        Damage { .. } | Diverge { .. } | WrongValue { .. } => (NodeEvent::RepairMarked, 60),
-        _ => return None,
-    };
-    let when = Trigger::Event {
-        node: None,
-        event,
-        nth: log_uniform(rng, 1, steps),
-        from_ms,
-    };
+    let of_members = (NodeEvent::MembershipUsed, 8);
+    let of_replicas = (*rng.pick(&REPLICA_STEPS), 60);
+    match what {
+        Move { .. } => vec![of_members, of_replicas],
+        Grow | Shrink { .. } | Replace { .. } => vec![of_members],
+        Split { .. } | FirstSplit { .. } | Drain { .. } => vec![of_replicas],
+        Damage { .. } | Diverge { .. } | WrongValue { .. } => vec![(NodeEvent::RepairMarked, 60)],
+        _ => Vec::new(),
+    }
+}
+
+/// Generates the fault that strikes at such an event.
+fn aim_at(when: Trigger, event: NodeEvent, election_ms: u64, rng: &mut Rng) -> Fault {
+    use FaultKind::*;
     let who = FaultTarget::Struck;
     let (what, ms) = match event {
         // The successor of a leader that is cut off then overwrites its change.
@@ -65,5 +76,5 @@ fn aim_at(fault: &Fault, election_ms: u64, rng: &mut Rng) -> Option<Fault> {
         _ if rng.chance(0.5) => (PowerLoss { who }, log_uniform(rng, 2, 400)),
         _ => (Crash { who }, log_uniform(rng, 2, 400)),
     };
-    (rng.chance(AIMED)).then(|| Fault::new(when, what, Until::After { ms }))
+    Fault::new(when, what, Until::After { ms })
 }
