@@ -13,7 +13,7 @@ use sisyphus::{
         Gateway, SHARD,
         health::{FindingKind, HealthReport, Severity},
     },
-    machine::{Op, Txn},
+    machine::{Op, Txn, since},
     types::{NodeId, ShardId},
 };
 use sisyphus_checker::history::Call;
@@ -191,7 +191,7 @@ impl Judge {
     }
 
     /// Returns true if a voter needs no restore for its writes. Either all members run; or the history `is_whole`, the system group has
-    /// a majority, and each data shard a survivor of a complete split.
+    /// a majority, each data shard a survivor of a complete split, and the cluster version has `shard recover`.
     fn owes_writes(&self, node: NodeId, is_whole: bool) -> bool {
         let world = &self.world;
         let whole = self.whole_nodes();
@@ -206,6 +206,7 @@ impl Judge {
         let needs_recovery = is_whole
             && !world.is_splitting()
             && whole.contains(&node)
+            && (world.servers()).any(|it| it.cluster_version(SHARD) >= since::EPOCHS)
             && self.keeps_majority(SHARD)
             && world.data_shards().into_iter().all(has_survivor);
         (needs_nothing || needs_recovery) && world.agreed_roster().membership.voters.contains(&node)
