@@ -130,8 +130,9 @@ impl World {
             let rosters = self.rosters();
             !before.contains(&node) && rosters.iter().any(|roster| votes(roster, node))
         };
-        // A node whose data is lost again meanwhile is replaced by the next change.
-        self.until(|| is_back() || self.with_node(self.occupant(machine), |it| it.unusable))
+        // A node whose data is lost again meanwhile is replaced by the next change. One that gets a copy of its data is the old one.
+        let is_unusable = || self.with_node(self.occupant(machine), |it| it.unusable);
+        self.until(|| is_back() || is_unusable() || !self.with_node(old, |it| it.is_emptied))
             .await;
         let mut fleet = self.fleet.lock();
         fleet.leaving.remove(&old);

@@ -149,7 +149,8 @@ impl Nemesis {
             world.monitor.lock().oracles.drive_damaged(node);
         }
         world.with_node(node, |state| {
-            state.falsified = Some(Falsification::Rollback(world.now_us()))
+            state.falsified = Some(Falsification::Rollback(world.now_us()));
+            state.is_emptied = false;
         });
         world.forget_promises(node);
         world.weigh_loss(Copies::One);
