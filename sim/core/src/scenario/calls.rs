@@ -17,9 +17,6 @@ use crate::{
     api::{ApiRequest, SHORT_LEASE_S, small_memory_budget},
     draw::draw,
     oracle::{OracleResult, ablation::counted},
-};
-use crate::{
-    oracle::Violation,
     world::{LAST_WAY, last_operation},
 };
 
@@ -172,25 +169,5 @@ impl Judge {
             }
         };
         world.retry(world.deadline(), attempt).await
-    }
-
-    /// Checks that no node keeps memory for messages, or a waiter, after the last call.
-    pub(super) async fn check_admission(&self) -> OracleResult {
-        let world = &self.world;
-        let is_unused = |node: &_| {
-            let services = world.services(*node);
-            services.is_none_or(|services| {
-                let admission = services.gateway.admission();
-                admission.budget().used() == 0 && admission.load().waiting == 0
-            })
-        };
-        let deadline = world.deadline();
-        while !world.node_ids().iter().all(is_unused) {
-            let what = "after all calls have ended, the memory of their responses does not return";
-            world
-                .pause_until(deadline, || Violation::new("MEM", what))
-                .await?;
-        }
-        Ok(())
     }
 }

@@ -13,6 +13,7 @@ use super::Judge;
 use super::health::Ailments;
 use crate::world::replicas;
 use crate::{
+    api::Services,
     client::{CallError, RequestSender, key, outcome_of, request_of},
     draw::{Stream, draw},
     oracle::{OracleResult, Violation, ablation::counted, exchange::Exchange},
@@ -130,6 +131,16 @@ impl Judge {
             self.write_on(*slot, deadline).await?;
         }
         self.check_features(&slots).await
+    }
+
+    /// Checks that no node keeps memory for messages, or a waiter, after the last call.
+    async fn check_admission(&self) -> OracleResult {
+        let what = "after all calls have ended, the memory of their responses does not return";
+        let is_unused = |services: &Services| {
+            let admission = services.gateway.admission();
+            admission.budget().used() == 0 && admission.load().waiting == 0
+        };
+        self.world.await_memory(what, is_unused).await
     }
 
     /// Waits until every lost machine is replaced and no membership change is in progress. Each change has its own deadline,

@@ -10,6 +10,7 @@ use std::{fmt::Display, time::Duration};
 use tokio::time::timeout;
 
 use crate::{
+    api::Services,
     oracle::{OracleResult, Violation},
     world::World,
 };
@@ -64,6 +65,21 @@ impl World {
     ) -> OracleResult {
         while !is_reached() {
             self.pause_owed(deadline, &what).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until some memory is unused on every node that serves. `what` is the complaint at the deadline.
+    pub(crate) async fn await_memory(
+        &self,
+        what: &str,
+        is_unused: impl Fn(&Services) -> bool,
+    ) -> OracleResult {
+        let deadline = self.deadline();
+        let is_free = |node| self.services(node).is_none_or(|it| is_unused(&it));
+        while !self.node_ids().into_iter().all(&is_free) {
+            self.pause_until(deadline, || Violation::new("MEM", what))
+                .await?;
         }
         Ok(())
     }

@@ -36,10 +36,7 @@ use parking_lot::Mutex;
 pub(crate) use self::client::StringClient;
 use self::ledger::StringLedger;
 use super::WorldLink;
-use crate::{
-    oracle::{OracleResult, Violation},
-    plan::Plan,
-};
+use crate::{api::Services, oracle::OracleResult, plan::Plan};
 
 /// The client of the checks after the faults.
 const LAST_CLIENT: u64 = 0;
@@ -69,18 +66,9 @@ impl RedisClients {
         client.check_counters().await?;
         Box::pin(client.check_service()).await?;
         Box::pin(client.check_deadlines()).await?;
-        let is_unused = |node: &_| {
-            let services = world.services(*node);
-            services.is_none_or(|it| it.redis.as_ref().is_none_or(|it| it.pool.is_unused()))
-        };
-        let deadline = world.deadline();
-        while !world.node_ids().iter().all(is_unused) {
-            let what = "after all faults ended, the memory of Redis commands does not return";
-            world
-                .pause_until(deadline, || Violation::new("MEM", what))
-                .await?;
-        }
-        Ok(())
+        let what = "after all faults ended, the memory of Redis commands does not return";
+        let is_unused = |it: &Services| it.redis.as_ref().is_none_or(|it| it.pool.is_unused());
+        world.await_memory(what, is_unused).await
     }
 
     /// Requires logins, in a run with Redis clients and without an administrator, and checks the replies with and without one.
