@@ -84,17 +84,21 @@ impl SharedState {
         if !self.takes_census() || !self.leaderless_ticks.is_multiple_of(interval) {
             return;
         }
-        let own = self.id();
-        let voters = Vec::from_iter(self.census_membership().electors());
-        for voter in voters.into_iter().filter(|voter| *voter != own) {
-            self.inquire(voter);
-        }
+        self.inquire_of_others(self.census_membership().electors().collect());
         if let Some(tally) = self.tally()
-            && tally.passed_over.contains_key(&own)
+            && tally.passed_over.contains_key(&self.id())
             && !std::mem::replace(&mut self.census.has_requested_record, true)
         {
             let (latest, holder) = tally.latest;
             self.finding = Some(LossFinding::PassedOver { latest, holder });
+        }
+    }
+
+    /// Asks these voters for their reports, except this replica.
+    pub fn inquire_of_others(&mut self, voters: Vec<NodeId>) {
+        let own = self.id();
+        for voter in voters.into_iter().filter(|voter| *voter != own) {
+            self.inquire(voter);
         }
     }
 

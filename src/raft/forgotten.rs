@@ -97,9 +97,7 @@ impl Raft {
     pub fn inquire_of_voters(&mut self) {
         let shared = &mut self.shared;
         if shared.is_due_to_ask() {
-            let own = shared.id();
-            let voters = shared.membership().electors().filter(|id| *id != own);
-            (Vec::from_iter(voters).into_iter()).for_each(|voter| shared.inquire(voter));
+            shared.inquire_of_others(shared.membership().electors().collect());
         }
     }
 
