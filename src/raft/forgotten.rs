@@ -106,12 +106,18 @@ impl Raft {
         let NoticeBody::Report { report, .. } = &notice.body else {
             return;
         };
-        let own = self.shared.report(false).committed;
-        let has_returned = |id| was_removed(id) && !own.membership.contains(id);
-        let mut members = report.committed.membership.members().into_iter();
-        let is_later = report.committed.at > own.at && self.is_plausible(report.committed.at.term);
-        if is_later && !self.has_leader() && members.any(has_returned) {
-            self.give_way(notice.from, own.at);
+        let own = self.shared.committed();
+        let Base { at, membership } = &report.committed;
+        if self.has_leader() || *at <= own || !self.is_plausible(at.term) {
+            return;
+        }
+        let is_member = |id| {
+            self.base_at(own.index)
+                .is_some_and(|it| it.membership.contains(id))
+        };
+        let has_returned = |id| was_removed(id) && !is_member(id);
+        if membership.members().into_iter().any(has_returned) {
+            self.give_way(notice.from, own);
         }
     }
 }
