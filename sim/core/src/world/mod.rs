@@ -337,15 +337,7 @@ impl World {
 
     /// Returns the gateway of `node`, or `None` while it accepts no clients.
     pub(crate) fn gateway(&self, node: NodeId) -> Option<Gateway> {
-        Some(
-            self.nodes
-                .lock()
-                .get(&node)?
-                .service
-                .as_ref()?
-                .gateway
-                .clone(),
-        )
+        Some(self.services(node)?.gateway.clone())
     }
 
     /// Returns the clock of `node`, or `None` while it is down.

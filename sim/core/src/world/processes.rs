@@ -371,7 +371,7 @@ impl World {
 
     /// Returns the services of `node`, or `None` while it accepts no clients.
     pub(crate) fn services(&self, node: NodeId) -> Option<Arc<Services>> {
-        self.with_node(node, |state| state.service.clone())
+        self.nodes.lock().get(&node)?.service.clone()
     }
 
     /// Returns the processes of the members that run.
