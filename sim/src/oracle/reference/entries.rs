@@ -247,12 +247,8 @@ impl StoreMoment<'_> {
     fn kept_by(self, sequence: &Txn) -> usize {
         let mut written = BTreeSet::new();
         let kept = |op: &Op| {
-            let (key, is_kept) = match op {
-                Op::Put { key, .. } => (key, false),
-                Op::PutLeased { key, value, .. } => (key, value.is_none()),
-                Op::Delete { keys, .. } => (&keys.start, false),
-                _ => return None,
-            };
+            let key = key_of(op)?;
+            let is_kept = matches!(op, Op::PutLeased { value: None, .. });
             let is_first = written.insert(key.clone());
             let stored = self.store.get(key, self.revision());
             stored
@@ -265,16 +261,13 @@ impl StoreMoment<'_> {
 
     /// Returns the change that a write of a sequence makes at a revision; `None` if it deletes a key that does not exist.
     fn change_of(self, op: &Op, revision: Revision) -> Option<(Bytes, Option<KeyValue>)> {
-        let (key, value) = match op {
-            Op::Put { key, value, .. } => (key, Some(value)),
-            Op::PutLeased { key, value, .. } => {
-                let kept = self.store.get(key, revision - 1).map(|kv| &kv.value);
-                (key, value.as_ref().or(kept))
-            }
-            Op::Delete { keys, .. } => (&keys.start, None),
-            _ => return None,
-        };
+        let key = key_of(op)?;
         let before = self.store.get(key, revision - 1);
+        let value = match op {
+            Op::Put { value, .. } => Some(value),
+            Op::PutLeased { value, .. } => value.as_ref().or(before.map(|kv| &kv.value)),
+            _ => None,
+        };
         let kv = value.map(|value| KeyValue {
             key: key.clone(),
             create_revision: before.map_or(revision, |kv| kv.create_revision),
@@ -292,6 +285,15 @@ fn writes_of(step: &Op) -> &[Op] {
     match step {
         Op::Txn(txn) => &txn.success,
         write => std::slice::from_ref(write),
+    }
+}
+
+/// Returns the key that a write of a sequence changes.
+fn key_of(op: &Op) -> Option<&Bytes> {
+    match op {
+        Op::Put { key, .. } | Op::PutLeased { key, .. } => Some(key),
+        Op::Delete { keys, .. } => Some(&keys.start),
+        _ => None,
     }
 }
 
