@@ -62,9 +62,14 @@ pub(super) fn is_refusal(reply: &RedisReply) -> bool {
     beginnings.iter().any(|it| reply.is_error(it)) || exceeds_bound(reply)
 }
 
+/// Returns true if a reply says that the cluster has not executed its command in time.
+fn is_late(reply: &RedisReply) -> bool {
+    reply.is_error("TRYAGAIN") || reply.is_error("UNKNOWN")
+}
+
 /// Returns true if a reply is a refusal, or leaves the effect of its command open.
 pub(super) fn is_unserved(reply: &RedisReply) -> bool {
-    is_refusal(reply) || reply.is_error("UNKNOWN")
+    is_refusal(reply) || is_late(reply)
 }
 
 /// Checks that a reply is an error which faults may cause.
@@ -197,12 +202,11 @@ impl StringClient {
         let world = self.world.clone();
         let source = EventSource::Client(self.number);
         let count = commands.len();
+        let request = commands.join("; ").replace('|', " ");
         world.note(source, "invoked", &[count as u64], || {
-            let text = commands.join("; ").replace('|', " ");
-            json!({ "op": null, "operation": self.operation, "writes": false, "may_be_old": false, "text": text })
+            json!({ "op": null, "operation": self.operation, "writes": false, "may_be_old": false, "text": request })
         });
         let owed = world.owe_service(COMMAND_TIMEOUT.as_millis() as u64);
-        let owed = owed.map(|owed| (owed, commands.join("; ").replace('|', " ")));
         let replies = self.connect(|mut session, _| async move {
             let mut replies = Vec::new();
             for part in commands.split(String::is_empty) {
@@ -214,8 +218,8 @@ impl StringClient {
             replies
         });
         let replies = replies.await.unwrap_or_else(|reply| vec![reply; count]);
-        let is_late = |it: &&RedisReply| it.is_error("TRYAGAIN") || it.is_error("UNKNOWN");
-        if let Some(((owed, request), reply)) = owed.zip(replies.iter().find(is_late))
+        if let Some(owed) = owed
+            && let Some(reply) = replies.iter().find(|it| is_late(it))
             && !self.is_out_of_time()
         {
             world.service_refused(owed, format!("`{request}` is answered with {reply}"));
