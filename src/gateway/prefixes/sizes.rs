@@ -38,6 +38,14 @@ pub struct PrefixSizes {
 }
 
 #[doc(hidden)]
+impl PrefixSizes {
+    /// The name under which a simulation draws the number of prefixes in a part.
+    pub const BOUND_NAME: &str = "the prefixes of a part";
+    /// The least number that it may draw.
+    pub const BOUND_LEAST: usize = 1;
+}
+
+#[doc(hidden)]
 impl Gateway {
     /// Scans a part of this node's view of the keys, from `start` on, without a check of permissions. The part ends when half of the
     /// time has passed.
@@ -81,7 +89,12 @@ impl Gateway {
         };
         let mut prefixes = Vec::from_iter(sizes);
         prefixes.sort_by_key(|(_, size)| Reverse(size.bytes));
-        prefixes.truncate(rare::bound("the prefixes of a part", PREFIXES_MAX, 1));
+        let most = rare::bound(
+            PrefixSizes::BOUND_NAME,
+            PREFIXES_MAX,
+            PrefixSizes::BOUND_LEAST,
+        );
+        prefixes.truncate(most);
         Ok(PrefixSizes { prefixes, next })
     }
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use sisyphus::{
     env::rare,
-    gateway::{Gateway, RequestContext},
+    gateway::{Gateway, PrefixSizes, RequestContext},
 };
 
 use super::Judge;
@@ -31,7 +31,12 @@ impl Judge {
         let what = format!("{node} does not scan its prefixes");
         let found = self.owe(node, &what, scan).await?;
         // A part leaves its smallest prefixes out.
-        let may_be_cut = rare::bound("the prefixes of a part", usize::MAX, 1) < stored.len();
+        let most = rare::bound(
+            PrefixSizes::BOUND_NAME,
+            usize::MAX,
+            PrefixSizes::BOUND_LEAST,
+        );
+        let may_be_cut = most < stored.len();
         let keys = stored.len() as u64;
         if found == keys || found < keys && may_be_cut || stored != latest() {
             return Ok(());
