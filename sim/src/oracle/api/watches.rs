@@ -52,6 +52,13 @@ fn ensure(holds: bool, what: impl FnOnce() -> String) -> Result<(), String> {
     holds.then_some(()).ok_or_else(what)
 }
 
+/// Checks that the revision of a response is not below the one that its node had.
+fn ensure_current(revision: Revision, had: Revision) -> Result<(), String> {
+    ensure(revision >= had, || {
+        format!("a response shows revision {revision}, although its node had a later one")
+    })
+}
+
 /// Returns the reason with which a watch ends for a caller that may not have it.
 fn denial(error: AuthError) -> String {
     let code = match error {
@@ -220,10 +227,7 @@ impl WatchStream {
             self.next_id = watch_id + 1;
         }
         let revision = revision_of(&plain);
-        ensure(
-            revision >= opened.reference.at(start.caught_up).revision(),
-            || format!("a response shows revision {revision}, although its node had a later one"),
-        )?;
+        ensure_current(revision, opened.reference.at(start.caught_up).revision())?;
         let next = Some(natural(request.start_revision))
             .filter(|start| *start > 0)
             .unwrap_or(revision + 1);
@@ -290,15 +294,10 @@ impl WatchStream {
         let (revision, id) = (revision_of(&plain), plain.watch_id);
         if id == NO_WATCH {
             let (_, start) = self.take(|it| matches!(it, RequestUnion::ProgressRequest(_)))?;
-            let may_lag = reference.now().shards().is_some();
-            ensure(
-                may_lag || revision >= reference.at(start.local).revision(),
-                || {
-                    format!(
-                        "a response shows revision {revision}, although its node had a later one"
-                    )
-                },
-            )?;
+            // With shards the progress may lag.
+            if reference.now().shards().is_none() {
+                ensure_current(revision, reference.at(start.local).revision())?;
+            }
         } else {
             let watch = self.watches.get(&id).ok_or("there is no such watch")?;
             ensure(watch.request.progress_notify, || {
