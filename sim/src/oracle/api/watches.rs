@@ -100,11 +100,9 @@ impl WatchStream {
         found: &pb::WatchResponse,
     ) -> OracleResult {
         self.was_ahead |= self.may_go_ahead(opened.reference);
-        // A cancellation removes the watch.
-        let request = self.watches.get_mut(&found.watch_id).map(|watch| {
+        if let Some(watch) = self.watches.get_mut(&found.watch_id) {
             watch.silence = Duration::ZERO;
-            watch.request.clone()
-        });
+        }
         let plain = pb::WatchResponse {
             header: header.local(),
             watch_id: found.watch_id,
@@ -118,13 +116,20 @@ impl WatchStream {
         };
         let checked = expected
             .and_then(|expected| ensure(expected == *found, || describe_fault(found, &expected)));
-        checked.map_err(|what| {
+        let checked = checked.map_err(|what| {
             let response = describe_api_message(found);
-            let watch = request.map_or_else(String::new, |it| {
-                format!("\nwatch:    {}", describe_api_message(&it))
-            });
+            let watch = self
+                .watches
+                .get(&found.watch_id)
+                .map_or_else(String::new, |it| {
+                    format!("\nwatch:    {}", describe_api_message(&it.request))
+                });
             Violation::new("WAT", format!("{what}\nfound:    {response}{watch}"))
-        })
+        });
+        if found.canceled && !found.created {
+            self.watches.remove(&found.watch_id);
+        }
+        checked
     }
 
     /// Takes the oldest message that `is_wanted` accepts. Errors: there is none, or one before it lacks its response.
@@ -261,7 +266,7 @@ impl WatchStream {
                 |it| matches!(it, RequestUnion::CancelRequest(cancel) if cancel.watch_id == id),
             )?;
         }
-        let watch = self.watches.remove(&id).ok_or("there is no such watch")?;
+        let watch = self.watches.get(&id).ok_or("there is no such watch")?;
         let mut compactions = opened
             .reference
             .since(watch.created)
