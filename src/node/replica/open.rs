@@ -224,8 +224,9 @@ fn assemble(
     let forwards = Forwards::new(incarnation);
     let (since, members) = last_members(&restored.entries).unwrap_or_default();
     // A replica keeps the lease promises that it may have given before it began. For a new shard only an earlier process can have.
-    let is_new = !recalled.is_reopened && restored.hard_state.term <= restored.base.at.term;
-    let began_us = if is_new && shard != SYSTEM {
+    let is_first_opened_in_base_term =
+        !recalled.is_reopened && restored.hard_state.term <= restored.base.at.term;
+    let began_us = if is_first_opened_in_base_term && shard != SYSTEM {
         node.started_us
     } else {
         clock.now_us()

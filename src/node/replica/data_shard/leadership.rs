@@ -26,7 +26,7 @@ impl FirstElection {
     pub fn tick(&mut self, group: &mut RaftGroup, system: &Reader) {
         self.ticks = self.ticks.saturating_add(1);
         let is_early = self.ticks < HASTE_TIMEOUTS * group.limits.election_ticks;
-        if !is_early || group.limits.priority < PRIORITY_MAX || !is_new(group) {
+        if !is_early || group.limits.priority < PRIORITY_MAX || !awaits_first_election(group) {
             return;
         }
         let shard = group.outbox.shard;
@@ -43,7 +43,7 @@ impl FirstElection {
 }
 
 /// Returns true if a replica has only the first state of its shard, and knows of no election.
-fn is_new(group: &RaftGroup) -> bool {
+fn awaits_first_election(group: &RaftGroup) -> bool {
     let last = group.raft.brief().last;
     last.index == 1 && last.term == group.raft.term()
 }
