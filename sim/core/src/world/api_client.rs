@@ -172,10 +172,12 @@ impl ApiClient {
             && let Some(owed) = owed
             && (term() == first_term || !operation.request.changes_members())
         {
-            let is_refused = operation.request.is_refused_snapshot(status);
-            let unavailable = is_refused.then(|| Status::unavailable(status.message()));
-            let status = unavailable.as_ref().unwrap_or(status);
-            world.service_failed(owed, node, &operation, status);
+            if operation.request.is_refused_snapshot(status) {
+                let what = format!("{node} refuses `{operation}`: {}", status.message());
+                world.service_refused(owed, what);
+            } else {
+                world.service_failed(owed, node, &operation, status);
+            }
         }
         world.api.memory.lock().learn(&operation, &result);
         let (kind, end) = match &result {
