@@ -9,6 +9,13 @@ use sisyphus_sim_core::oracle::{OracleResult, Violation};
 use super::requests::key_range;
 use crate::oracle::reference::{ReferenceStore, ReferenceUsers, StoreMoment};
 
+/// A part in which a reader differs from the log.
+enum ReaderDifference {
+    Revisions,
+    /// The settings of this name.
+    Settings(&'static str),
+}
+
 /// Checks what the readers of `node` see. It has applied the entry at `applied`, and may be installing a later snapshot.
 pub(in crate::oracle) fn check_settings(
     reference: &ReferenceStore,
@@ -16,30 +23,33 @@ pub(in crate::oracle) fn check_settings(
     applied: Index,
     reader: &Reader,
 ) -> OracleResult {
-    let mut differences = reference
-        .since(applied)
-        .map(|moment| difference(moment, reader));
-    let first = differences.next().flatten();
-    match first.filter(|_| applied >= reference.at(0).index && differences.all(|it| it.is_some())) {
-        Some(what) => Err(Violation::new(
-            "AUD",
-            format!("after entry {applied}, {node} has {what}"),
-        )),
-        None => Ok(()),
-    }
+    let mut moments = reference.since(applied);
+    let Some(first) = moments.next().filter(|_| applied >= reference.at(0).index) else {
+        return Ok(());
+    };
+    let lasting = difference(first, reader)
+        .filter(|_| moments.all(|later| difference(later, reader).is_some()));
+    let what = match lasting {
+        None => return Ok(()),
+        Some(ReaderDifference::Revisions) => format!(
+            "revision {} and a history from {} on, but the log leads to {} and {}",
+            reader.revision(),
+            reader.compacted(),
+            first.revision(),
+            first.compacted()
+        ),
+        Some(ReaderDifference::Settings(name)) => format!("other {name} than the log"),
+    };
+    Err(Violation::new(
+        "AUD",
+        format!("after entry {applied}, {node} has {what}"),
+    ))
 }
 
-/// Describes a part that differs.
-fn difference(moment: StoreMoment<'_>, reader: &Reader) -> Option<String> {
-    let (own, due) = (
-        (reader.revision(), reader.compacted()),
-        (moment.revision(), moment.compacted()),
-    );
-    if own != due {
-        return Some(format!(
-            "revision {} and a history from {} on, but the log leads to {} and {}",
-            own.0, own.1, due.0, due.1
-        ));
+/// Returns the first part that differs.
+fn difference(moment: StoreMoment<'_>, reader: &Reader) -> Option<ReaderDifference> {
+    if reader.revision() != moment.revision() || reader.compacted() != moment.compacted() {
+        return Some(ReaderDifference::Revisions);
     }
     let (settings, users) = (reader.settings(), moment.users());
     let auth = &settings.auth;
@@ -78,7 +88,7 @@ fn difference(moment: StoreMoment<'_>, reader: &Reader) -> Option<String> {
     parts
         .into_iter()
         .find(|(_, is_equal)| !is_equal)
-        .map(|(name, _)| format!("other {name} than the log"))
+        .map(|(name, _)| ReaderDifference::Settings(name))
 }
 
 /// Compares what each user may read of the ranges of all roles, with a login of today and with the oldest one.
