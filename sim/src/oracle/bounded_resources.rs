@@ -158,8 +158,9 @@ impl BoundedResources {
             );
         }
         // A single entry may be larger than any limit of an append, as the decision of a large transaction is.
-        let largest = in_flight.values().max().copied().unwrap_or(0);
-        let bytes = in_flight.values().sum::<u64>() - largest;
+        let add = |(sum, largest), size: &u64| (sum + size, u64::max(largest, *size));
+        let (sum, largest) = in_flight.values().fold((0, 0), add);
+        let bytes = sum - largest;
         if bytes <= self.bytes_max {
             return Ok(());
         }
