@@ -36,8 +36,10 @@
 //! * [`outcome`]: the result of a run, and the record that the shrinker needs.
 //!
 //! [`World`] has the machines, their processes and the record of the run. All that acts on them is an *actor*, a field of it with
-//! a type and a state of its own: the nemesis, the inspector, the clients, the operators, the outsiders and the disasters. The
-//! checks after the faults belong to the [judge](crate::scenario), which the world does not know.
+//! a type of its own: the nemesis, the inspector, the clients, the operators, the outsiders, the falsifier and the disasters. An
+//! actor owns the state that only it needs. The world has what several read, such as the change of members in the [`fleet`] and
+//! the nodes that were falsified. The checks after the faults belong to the [judge](crate::scenario), which the
+//! world does not know.
 //!
 //! Everything runs on one thread, on madsim's virtual time. No lock is held while the product is called, except the
 //! monitor's, and the monitor never calls the product.
