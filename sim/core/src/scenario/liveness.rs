@@ -45,7 +45,7 @@ impl Judge {
         let world = &self.world;
         let limit_ms = DEADLINES_MAX * world.plan.liveness_ms + world.plan.safety_ms;
         let checks = async {
-            let verdict = Box::pin(self.clone().heal_and_check()).await;
+            let verdict = Box::pin(self.heal_and_check()).await;
             let is_stuck = verdict.as_ref().is_err_and(|it| it.oracle == "LIVE");
             if world.is_beyond() || is_stuck && world.lacks_core() {
                 return Box::pin(self.check_beyond()).await;
@@ -61,7 +61,7 @@ impl Judge {
     }
 
     /// Heals a core and then everything, checks liveness, audits the result, and restarts all nodes.
-    async fn heal_and_check(self) -> Result<Audit, Violation> {
+    async fn heal_and_check(&self) -> Result<Audit, Violation> {
         let world = &self.world;
         for index in world.plan.faults_at(&Trigger::Healing) {
             world.nemesis.inject_late(index);

@@ -90,7 +90,6 @@ pub async fn run(plan: &Plan, notes: Notes, oracles: Box<dyn Oracles>) -> RunOut
 }
 
 /// The judge of one cluster: it lets the clients work, and makes the checks after the faults.
-#[derive(Clone)]
 struct Judge {
     world: Arc<World>,
 }
