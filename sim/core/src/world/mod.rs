@@ -32,7 +32,7 @@
 //! * [`client_link`]: the faults of the network between all clients and their servers.
 //! * [`backups`]: the object store, and restores; [`disasters`]: the loss of the cluster, and its successor.
 //! * [`service`]: the demand that no request fails before the first fault.
-//! * [`waiting`]: polls, and the retries of requests.
+//! * [`waiting`]: polls, and the retries of requests; [`statuses`]: the status of nodes and replicas.
 //! * [`outcome`]: the result of a run, and the record that the shrinker needs.
 //!
 //! [`World`] has the machines, their processes and the record of the run. All that acts on them is an *actor*, a field of it with
@@ -72,6 +72,7 @@ mod redis;
 mod server;
 mod service;
 mod shards;
+mod statuses;
 mod strangers;
 mod triggers;
 mod upgrades;
@@ -99,7 +100,8 @@ pub(crate) use self::{
     disasters::WHOLE_CLUSTER,
     nemesis::NO_FAULT,
     redis::StringClient,
-    waiting::{POLL, replicas},
+    statuses::replicas,
+    waiting::POLL,
 };
 use self::{
     fleet::{Fleet, machine_ids},

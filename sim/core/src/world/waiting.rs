@@ -14,11 +14,6 @@ use crate::{
     oracle::{OracleResult, Violation},
     world::World,
 };
-use sisyphus::{
-    node::{ShardStatus, Status},
-    types::ShardId,
-};
-use std::collections::BTreeMap;
 
 /// The interval between two polls.
 pub(crate) const POLL: Duration = Duration::from_millis(20);
@@ -149,31 +144,4 @@ impl World {
             format!("in the liveness phase, {what}\n{patience}{status}"),
         )
     }
-
-    /// Returns the status of each member that runs.
-    pub(crate) fn statuses(&self) -> Vec<Status> {
-        self.servers().map(|server| server.status()).collect()
-    }
-
-    /// Returns the Raft status of all replicas, a new line for each group.
-    pub(crate) fn status_line(&self) -> String {
-        let statuses = self.statuses();
-        let mut groups = BTreeMap::<ShardId, Vec<String>>::new();
-        for (node, replica) in replicas(&statuses) {
-            let raft = &replica.raft;
-            groups.entry(replica.shard).or_default().push(format!(
-                "{node} is {} in term {} (last {}, commit {}, applied {})",
-                raft.role, raft.term, raft.last, raft.commit, raft.applied
-            ));
-        }
-        let line = |(shard, replicas): (ShardId, Vec<String>)| {
-            format!("\n{shard}: {}", replicas.join("; "))
-        };
-        groups.into_iter().map(line).collect()
-    }
-}
-
-/// Returns the replicas of all nodes.
-pub(crate) fn replicas(statuses: &[Status]) -> impl Iterator<Item = (NodeId, &ShardStatus)> {
-    (statuses.iter()).flat_map(|status| status.shards.iter().map(|replica| (status.node, replica)))
 }
