@@ -227,13 +227,12 @@ impl State {
         }
     }
 
-    /// Returns the first state of a shard that this state is split into.
+    /// Returns the first state of a shard that this state is split into, still without its position.
     pub(super) fn of_shard(&self, shard: ShardId, map: &SlotMap, membership: Membership) -> State {
         let sessions_max = Bounds::new().of_shard(map.shards()).sessions_max;
         let parent = self.role.data();
         let index_of = |used| parent.map_or_else(|| session_index(used, 0), |_| used);
         State {
-            applied: FIRST_POSITION,
             revision: self.revision,
             compacted: self.compacted,
             version: self.version,
