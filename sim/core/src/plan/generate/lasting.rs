@@ -52,11 +52,8 @@ pub(super) fn add_faults(plan: &mut Plan, rng: &mut Rng) {
             who: FaultTarget::Leader,
             syncs_only: rng.chance(0.5),
         };
-        plan.faults.push(Fault {
-            shard: rng.between(0, plan.shards.into()) as u32,
-            ..Fault::new(Trigger::Settled, what, Until::Never)
-        });
-        plan.liveness_ms += HANG_TIMEOUTS * plan.election_ms();
+        let shard = rng.between(0, plan.shards.into()) as u32;
+        add_lasting(plan, Trigger::Settled, shard, what);
     }
 }
 
@@ -78,6 +75,7 @@ fn strand_last_entries(plan: &mut Plan, rng: &mut Rng) {
         FaultKind::Stuck { who, syncs_only }
     };
     plan.add_fault(at(down_ms + election_ms / 2), what, Until::Never);
+    // Here a full disk needs as much time as one that hangs.
     plan.liveness_ms += HANG_TIMEOUTS * election_ms;
 }
 
@@ -97,8 +95,7 @@ fn narrow_leader_beside_lagger(plan: &mut Plan, rng: &mut Rng) {
         },
         way: Direction::Both,
     };
-    plan.add_fault(Trigger::Healing, what, Until::Never);
-    plan.liveness_ms += LINK_CHECK_TIMEOUTS * plan.election_ms();
+    add_lasting(plan, Trigger::Healing, 0, what);
 }
 
 /// Adds one that begins among the other faults.
@@ -119,18 +116,24 @@ fn add_fault(plan: &mut Plan, rng: &mut Rng) {
     if !plan.deployment.permits(&what) {
         return;
     }
+    let ms = rng.between(plan.safety_ms / 2, plan.safety_ms);
+    let shard = rng.below(plan.shards.into()) as u32;
+    add_lasting(plan, Trigger::At { ms }, shard, what);
+    plan.liveness_ms += SLOW_REQUESTS * plan.delay_ms();
+}
+
+/// Adds a fault that never ends, and the time in which the cluster detects it.
+fn add_lasting(plan: &mut Plan, when: Trigger, shard: u32, what: FaultKind) {
     let detection_timeouts = match &what {
         FaultKind::Links { link, .. } if link.frame_bytes_max.is_some() => LINK_CHECK_TIMEOUTS,
         FaultKind::Stuck { .. } => HANG_TIMEOUTS,
         _ => 0,
     };
     plan.liveness_ms += detection_timeouts * plan.election_ms();
-    let ms = rng.between(plan.safety_ms / 2, plan.safety_ms);
     plan.faults.push(Fault {
-        shard: rng.below(plan.shards.into()) as u32,
-        ..Fault::new(Trigger::At { ms }, what, Until::Never)
+        shard,
+        ..Fault::new(when, what, Until::Never)
     });
-    plan.liveness_ms += SLOW_REQUESTS * plan.delay_ms();
 }
 
 fn kind(plan: &Plan, who: FaultTarget, rng: &mut Rng) -> FaultKind {
