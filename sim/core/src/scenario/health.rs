@@ -62,23 +62,23 @@ impl Judge {
         let deadline = world.deadline();
         let mut reports = Vec::new();
         for slot in slots {
-            let report = loop {
+            let attempt = || async {
                 // A node that finds its drive damaged only now is replaced, and its successor owes the report.
                 let node = world.node_in_slot(slot);
                 let mut nodes = world.node_ids();
                 nodes.extend(&expected.dead);
-                let what = match self.health_of(node).await {
-                    Some(report) => match Ailments::reported(&report, &nodes) {
-                        found if found == *expected => break report,
-                        found => format!("{node} reports `{found}` instead of `{expected}`"),
-                    },
-                    None => format!("{node} gives no health report instead of `{expected}`"),
+                let Some(report) = self.health_of(node).await else {
+                    return Err(format!(
+                        "{node} gives no health report instead of `{expected}`"
+                    ));
                 };
-                world
-                    .pause_until(deadline, || Violation::new("LIVE", what))
-                    .await?;
+                match Ailments::reported(&report, &nodes) {
+                    found if found == *expected => Ok(report),
+                    found => Err(format!("{node} reports `{found}` instead of `{expected}`")),
+                }
             };
-            reports.push(report);
+            let violation = |what| Violation::new("LIVE", what);
+            reports.push(world.retry_or(deadline, violation, attempt).await?);
         }
         check_merged(reports, expected)
     }
@@ -90,8 +90,7 @@ impl Judge {
         outage: &str,
     ) -> OracleResult {
         let world = &self.world;
-        let deadline = world.deadline() + LAG_PATIENCE_US;
-        loop {
+        let attempt = || async {
             for node in world
                 .node_ids()
                 .into_iter()
@@ -102,11 +101,13 @@ impl Judge {
                     return Ok(());
                 }
             }
-            let what = format!(
+            Err(format!(
                 "while {outage}, one more failure would stop the cluster, and it is reported as healthy"
-            );
-            world.pause_owed(deadline, what).await?;
-        }
+            ))
+        };
+        world
+            .retry(world.deadline() + LAG_PATIENCE_US, attempt)
+            .await
     }
 
     /// Checks that `node` soon names the command that recovers a shard whose majority is dead.
@@ -119,12 +120,15 @@ impl Judge {
                 .iter()
                 .any(|it| it.remedy.contains(&command))
         };
-        let deadline = world.deadline();
-        while !self.health_of(node).await.is_some_and(advises) {
-            let what = format!("the health report of {node} does not name {command}");
-            world.pause_owed(deadline, what).await?;
-        }
-        Ok(())
+        let attempt = || async {
+            if self.health_of(node).await.is_some_and(advises) {
+                return Ok(());
+            }
+            Err(format!(
+                "the health report of {node} does not name {command}"
+            ))
+        };
+        world.retry(world.deadline(), attempt).await
     }
 
     pub(super) async fn health_of(&self, node: NodeId) -> Option<HealthReport> {

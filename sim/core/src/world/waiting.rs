@@ -90,12 +90,23 @@ impl World {
     pub(crate) async fn retry<T, F: Future<Output = Result<T, String>>>(
         &self,
         deadline: u64,
+        attempt: impl FnMut() -> F,
+    ) -> Result<T, Violation> {
+        self.retry_or(deadline, |what| self.stuck(what), attempt)
+            .await
+    }
+
+    /// Repeats an attempt until it succeeds. At the deadline its last error becomes a `violation`.
+    pub(crate) async fn retry_or<T, F: Future<Output = Result<T, String>>>(
+        &self,
+        deadline: u64,
+        violation: impl Fn(String) -> Violation,
         mut attempt: impl FnMut() -> F,
     ) -> Result<T, Violation> {
         loop {
             match attempt().await {
                 Ok(result) => return Ok(result),
-                Err(what) => self.pause_owed(deadline, what).await?,
+                Err(what) => self.pause_until(deadline, || violation(what)).await?,
             }
         }
     }

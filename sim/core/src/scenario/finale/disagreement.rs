@@ -60,15 +60,19 @@ impl Judge {
         self.lose_entries(nodes, keeper, writer).await;
 
         self.await_alarm_if_ahead(nodes, client).await?;
-        let deadline = world.deadline();
-        while !world.falsifier.has_corruption_alarm(client) {
-            match self.find_inconsistency(client).await {
-                None => return Ok(()),
-                Some(what) => {
-                    let what = format!("there is no alarm, although {what}");
-                    (world.pause_until(deadline, || Violation::new("QUAR", what))).await?;
-                }
+        let has_alarm = || async {
+            if world.falsifier.has_corruption_alarm(client) {
+                return Ok(true);
             }
+            self.find_inconsistency(client).await.map_or(Ok(false), Err)
+        };
+        let violation =
+            |what| Violation::new("QUAR", format!("there is no alarm, although {what}"));
+        if !world
+            .retry_or(world.deadline(), violation, has_alarm)
+            .await?
+        {
+            return Ok(());
         }
         let revision = self.reconcile(client).await?;
         if rng.chance(0.5) {
@@ -150,10 +154,9 @@ impl Judge {
         let world = &self.world;
         let deadline = world.deadline();
         for node in nodes {
-            while let Some(what) = self.find_inconsistency(*node).await {
-                let what = format!("after a reconciliation {what}");
-                (world.pause_until(deadline, || Violation::new("QUAR", what))).await?;
-            }
+            let attempt = || async { self.find_inconsistency(*node).await.map_or(Ok(()), Err) };
+            let violation = |what| Violation::new("QUAR", format!("after a reconciliation {what}"));
+            world.retry_or(deadline, violation, attempt).await?;
             let mut earlier = Query::of(KeyRange::all());
             earlier.revision = revision - 1;
             if let Some(Ok(_)) = self.read_keys(*node, earlier).await {

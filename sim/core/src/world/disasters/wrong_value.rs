@@ -53,8 +53,10 @@ impl Falsifier {
     /// Waits until all nodes have the same value, if one was falsified. Returns false if that is the wrong one.
     pub(crate) async fn await_right_value(&self) -> Result<bool, Violation> {
         let world = &self.world.get();
-        let deadline = world.deadline();
-        while let Some(victim) = world.falsified(Falsification::Value) {
+        let attempt = || async {
+            let Some(victim) = world.falsified(Falsification::Value) else {
+                return Ok(true);
+            };
             let mut found = BTreeMap::new();
             for node in world.node_ids() {
                 found.insert(node, self.has_right_value(node).await);
@@ -71,11 +73,10 @@ impl Falsifier {
                 ),
                 None => return Ok(false),
             };
-            world
-                .pause_until(deadline, || Violation::new("QUAR", what))
-                .await?;
-        }
-        Ok(true)
+            Err(what)
+        };
+        let violation = |what| Violation::new("QUAR", what);
+        world.retry_or(world.deadline(), violation, attempt).await
     }
 
     /// Returns a node that had the right value before it received a snapshot, and has no alarm. After a split it is unknown which had it.

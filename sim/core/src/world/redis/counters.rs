@@ -5,6 +5,7 @@ use sisyphus::{
     machine::{Compare, KeyValue, Op, Relation, Target, Txn},
     types::Index,
 };
+use tokio::sync::Mutex;
 
 use super::{
     client::{StringClient, check_unserved, is_refusal},
@@ -210,13 +211,16 @@ impl StringClient {
 
     /// Reads every counter.
     pub(super) async fn check_counters(&mut self) -> OracleResult {
-        let deadline = self.world.deadline();
+        let world = self.world.clone();
+        let deadline = world.deadline();
+        let client = Mutex::new(self);
         for number in 0..COUNTERS {
-            let key = self.counter(number);
-            while self.read_counter(&key).await?.is_none() {
-                let what = format!("{key} cannot be read");
-                self.world.pause_owed(deadline, what).await?;
-            }
+            let key = client.lock().await.counter(number);
+            let attempt = || async {
+                let verdict = client.lock().await.read_counter(&key).await.transpose();
+                verdict.ok_or_else(|| format!("{key} cannot be read"))
+            };
+            world.retry(deadline, attempt).await??;
         }
         Ok(())
     }

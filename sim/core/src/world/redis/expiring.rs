@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::{sync::Mutex, time::sleep};
 
 use super::{client::StringClient, ledger::ExpiringKey, session::RedisReply};
 use crate::{
@@ -102,12 +102,19 @@ impl StringClient {
     pub(super) async fn await_expiries(&mut self) -> OracleResult {
         let mut keys = Vec::from_iter(self.world.redis.ledger.lock().expiring.clone());
         keys.sort_by_key(|(_, state)| state.may_last);
-        let deadline = self.world.deadline() + LIFETIME_MS_MAX * 1_000;
+        let world = self.world.clone();
+        let deadline = world.deadline() + LIFETIME_MS_MAX * 1_000;
+        let client = Mutex::new(self);
         for (key, state) in keys {
-            while (self.read_expiring(&key, state).await?).is_none_or(|it| it && !state.may_last) {
-                let what = format!("{key} does not expire");
-                self.world.pause_owed(deadline, what).await?;
-            }
+            let attempt = || async {
+                match client.lock().await.read_expiring(&key, state).await {
+                    Ok(exists) if exists.is_none_or(|it| it && !state.may_last) => {
+                        Err(format!("{key} does not expire"))
+                    }
+                    verdict => Ok(verdict),
+                }
+            };
+            world.retry(deadline, attempt).await??;
         }
         Ok(())
     }

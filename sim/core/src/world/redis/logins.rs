@@ -8,7 +8,7 @@ use sisyphus::{
     machine::{Access, AuthChange, AuthError, Permission, ROOT, Refusal},
     types::{RequestId, WriteIdentity},
 };
-use tokio::time::sleep;
+use tokio::{sync::Mutex, time::sleep};
 
 use super::{
     client::{StringClient, is_unserved},
@@ -95,7 +95,7 @@ impl StringClient {
                 self.let_node_lag().await;
             }
             // Some runs have tiny bounds.
-            if self.change_users(change).await == Err(Refusal::Auth(AuthError::TooMany)) {
+            if self.change_users(change).await? == Err(Refusal::Auth(AuthError::TooMany)) {
                 return Ok(());
             }
         }
@@ -105,10 +105,13 @@ impl StringClient {
 
     /// Checks that users who write at one node at the same time keep their own permissions, and that each is served in the end.
     async fn check_neighbours(&mut self) -> OracleResult {
-        let deadline = self.world.deadline();
-        let mut unserved = BTreeSet::from(NEIGHBOURS);
-        loop {
-            for ((user, key), replies) in NEIGHBOURS.into_iter().zip(self.write_as_all().await) {
+        let world = self.world.clone();
+        let client = Mutex::new(self);
+        let unserved = Mutex::new(BTreeSet::from(NEIGHBOURS));
+        let attempt = || async {
+            let written = client.lock().await.write_as_all().await;
+            let mut unserved = unserved.lock().await;
+            for ((user, key), replies) in NEIGHBOURS.into_iter().zip(written) {
                 if replies.is_empty() || replies.iter().any(is_unserved) {
                     continue;
                 }
@@ -116,16 +119,18 @@ impl StringClient {
                     let replies = RedisReply::Array(replies);
                     let what =
                         format!("beside other users, {user} logs in and sets {key} with {replies}");
-                    return Err(Violation::new("PERM", what));
+                    return Ok(Err(Violation::new("PERM", what)));
                 }
                 unserved.remove(&(user, key));
             }
-            let Some((user, key)) = unserved.first() else {
-                return Ok(());
-            };
-            let what = format!("beside other users, {user} cannot log in and set {key}");
-            self.world.pause_owed(deadline, what).await?;
-        }
+            match unserved.first() {
+                Some((user, key)) => Err(format!(
+                    "beside other users, {user} cannot log in and set {key}"
+                )),
+                None => Ok(Ok(())),
+            }
+        };
+        world.retry(world.deadline(), attempt).await?
     }
 
     /// Lets all [`NEIGHBOURS`] log in and write at one node, and returns the replies to each.
@@ -156,7 +161,7 @@ impl StringClient {
     }
 
     /// Sends a change until it has an outcome.
-    async fn change_users(&mut self, change: AuthChange) -> Result<(), Refusal> {
+    async fn change_users(&mut self, change: AuthChange) -> Result<Result<(), Refusal>, Violation> {
         let identity = WriteIdentity {
             id: RequestId {
                 client: self.rng.next_u64(),
@@ -164,17 +169,21 @@ impl StringClient {
             },
             session_start: self.world.executed(),
         };
-        loop {
-            let change = change.clone();
-            let changed = self.ask(|gateway, context| async move {
+        let world = self.world.clone();
+        let client = Mutex::new(self);
+        let attempt = || async {
+            let mut client = client.lock().await;
+            let sent = change.clone();
+            let changed = client.ask(|gateway, context| async move {
                 let context = context.identified_by(Some(identity));
-                gateway.change_auth(change, &context).await
+                gateway.change_auth(sent, &context).await
             });
             match changed.await {
-                Some(Ok(_)) => return Ok(()),
-                Some(Err(GatewayError::Refused(refusal))) => return Err(refusal),
-                _ => {}
+                Some(Ok(_)) => Ok(Ok(())),
+                Some(Err(GatewayError::Refused(refusal))) => Ok(Err(refusal)),
+                _ => Err(format!("the change of users `{change}` has no outcome")),
             }
-        }
+        };
+        world.retry(world.deadline(), attempt).await
     }
 }
