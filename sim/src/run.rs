@@ -302,7 +302,7 @@ mod tests {
     #[test]
     fn a_panic_is_a_verdict_with_its_message() {
         let violation = isolated(|| panic!("two leaders")).err();
-        let Violation { oracle, what } = violation.unwrap();
+        let Violation { oracle, what, .. } = violation.unwrap();
         assert_eq!(oracle, "PAN");
         assert!(what.contains("two leaders"), "{what}");
     }

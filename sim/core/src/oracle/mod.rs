@@ -47,6 +47,8 @@ pub struct Violation {
     pub oracle: &'static str,
     /// The contradiction, in words.
     pub what: String,
+    /// The method of the call that is at fault; `None` if the violation concerns no call of the whole API.
+    pub method: Option<&'static str>,
 }
 
 impl Violation {
@@ -55,6 +57,7 @@ impl Violation {
         Violation {
             oracle,
             what: what.into(),
+            method: None,
         }
     }
 }

@@ -215,8 +215,12 @@ impl Monitor {
         if !violation.counts() {
             return;
         }
-        let Violation { oracle, what } = &violation;
-        let detail = || json!({ "oracle": oracle, "what": what });
+        let Violation {
+            oracle,
+            what,
+            method,
+        } = &violation;
+        let detail = || json!({ "oracle": oracle, "what": what, "method": method });
         (self.journal).note(now_us, EventSource::World, "violation", &[], detail);
         self.violated_us.get_or_insert(now_us);
         self.violation.get_or_insert(violation);

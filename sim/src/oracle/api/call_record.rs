@@ -137,9 +137,14 @@ impl CallRecord {
             credential,
             ..
         } = &self.facts;
-        let (method, what) = (request.method(), violation.what);
+        let method = request.method();
+        let what = violation.what;
         // A request may fill a screen, so the first line has only its method.
         let what = format!("`{method}` on {node}: {what}\n{REQUEST_LINE}{request}{credential}");
-        Violation::new(violation.oracle, what)
+        Violation {
+            what,
+            method: Some(method),
+            ..violation
+        }
     }
 }

@@ -87,7 +87,7 @@ pub(super) fn key_events(run: &FailedRun<'_>) -> Vec<KeyEvent> {
         "AUD" => storage_audit(run),
         "PAN" => files::unreadable(run),
         "DUR" => history::lost_write(run),
-        "LIVE" if run.message.starts_with("`Watch`") => calls::wrong_watch(run),
+        "LIVE" if run.method() == "Watch" => calls::wrong_watch(run),
         "LIVE" => protocol::no_progress(run),
         "WAT" => calls::wrong_watch(run),
         _ => Vec::new(),
@@ -123,6 +123,12 @@ fn storage_audit(run: &FailedRun<'_>) -> Vec<KeyEvent> {
 }
 
 impl FailedRun<'_> {
+    /// The method of the call that is at fault; empty if there is none.
+    fn method(&self) -> &str {
+        let violation = self.events.get(self.violation_at);
+        violation.map_or("", |event| event.str("method"))
+    }
+
     /// The index of the event that the oracle was checking when it reported the violation.
     fn checked_event(&self) -> Option<usize> {
         let before = self.violation_at.checked_sub(1)?;
