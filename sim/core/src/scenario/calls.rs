@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use serde_json::json;
 use sisyphus::{
     gateway::SHARD,
     rpc::{
@@ -12,11 +13,12 @@ use sisyphus::{
 };
 use tonic::{Code, Status};
 
-use super::Judge;
+use super::{Judge, liveness::LAST_CLIENT};
 use crate::{
     api::{ApiRequest, SHORT_LEASE_S, small_memory_budget},
     draw::draw,
     oracle::{OracleResult, ablation::counted},
+    trace::EventSource,
     world::{LAST_WAY, last_operation},
 };
 
@@ -118,7 +120,10 @@ impl Judge {
             let request = ApiRequest::Watch(pb::WatchRequest {
                 request_union: Some(RequestUnion::CreateRequest(create)),
             });
-            let (world, watch) = (world.clone(), last_operation(request, world.patience()));
+            let watch = last_operation(request, world.patience());
+            let detail = || json!({ "writes": false, "text": format!("{watch} at {node}") });
+            world.note(EventSource::Client(LAST_CLIENT), "invoked", &[], detail);
+            let world = world.clone();
             let way = draw(world.seed.get(), LAST_WAY.of(node), 0);
             // The oracles judge the responses.
             madsim::task::spawn(async move { drop(world.api.call(node, &watch, None, way).await) });

@@ -3,29 +3,49 @@
 use super::{FailedRun, KeyEvent, history::response, nodes, sentence};
 use crate::{
     oracle::REQUEST_LINE,
-    report::{operations::ClientOperation, trace_event::readable},
+    report::{
+        operations::ClientOperation,
+        trace_event::{TraceEvent, readable},
+    },
 };
 
-/// Returns the latest operation before the violation that its message names.
+/// Returns the end of the call that the message names, or the moment of the violation if it is still open.
 pub(super) fn wrong_call(run: &FailedRun<'_>) -> Option<KeyEvent> {
+    let violated_us = run.events.get(run.violation_at)?.us;
+    let op = named_call(run)?;
+    let us = op.to.unwrap_or(violated_us).min(violated_us);
+    Some(response(op, us, true, "the call with the wrong result"))
+}
+
+/// A wrong or silent watch: its request, its failure, and the last compaction that its node has applied. A node that has applied
+/// none may have received one in a snapshot, so that of any node is shown.
+pub(super) fn wrong_watch(run: &FailedRun<'_>) -> Vec<KeyEvent> {
+    let node = nodes(run.message).first().copied();
+    let compacts = |event: &TraceEvent| event.number("compacts").is_some();
+    let own = run.last(run.violation_at, |event| {
+        event.node() == node && compacts(event)
+    });
+    let compaction = own.or_else(|| run.last(run.violation_at, compacts));
+    let compaction = compaction.map(|at| run.context(at, sentence(&run.events[at], "applied")));
+    let request = named_call(run).map(|op| KeyEvent {
+        text: format!("c{} requests {}", op.client, op.call),
+        ..response(op, op.from, false, "")
+    });
+    let failure = wrong_call(run).or_else(|| run.violation_event(run.message));
+    [request, compaction, failure]
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
+/// Returns the latest operation before the violation that its message names.
+fn named_call<'a>(run: &FailedRun<'a>) -> Option<&'a ClientOperation> {
     let violated_us = run.events.get(run.violation_at)?.us;
     let headline = readable(run.message.lines().next()?);
     let earlier = run.operations.iter().filter(|op| op.from <= violated_us);
     let named =
         earlier.filter(|op| is_api_call(run.message, op) || is_redis_command(&headline, op));
-    let op = named.max_by_key(|op| op.from)?;
-    let us = op.to.unwrap_or(violated_us).min(violated_us);
-    Some(response(op, us, true, "the call with the wrong result"))
-}
-
-/// WAT: the call, and the last compaction that its node has applied.
-pub(super) fn wrong_watch(run: &FailedRun<'_>) -> Vec<KeyEvent> {
-    let node = nodes(run.message).first().copied();
-    let compaction = run.last(run.violation_at, |event| {
-        event.node() == node && event.number("compacts").is_some()
-    });
-    let compaction = compaction.map(|at| run.context(at, sentence(&run.events[at], "applied")));
-    wrong_call(run).into_iter().chain(compaction).collect()
+    named.max_by_key(|op| op.from)
 }
 
 /// Returns true if the message names the node of an operation first, and ends with its request.

@@ -386,7 +386,31 @@ fn a_wrong_watch_is_shown_with_its_request_and_the_last_compaction_of_its_node()
         "`Watch` on n1: the deletion of \"m02\" at revision 15 is missing\nrequest:  Watch({})";
     assert_eq!(
         found_at("WAT", message, &events, 3),
-        [of(20, "n1", false), of(40, "c111", true)]
+        [
+            of(10, "c111", false),
+            of(20, "n1", false),
+            of(40, "c111", true)
+        ]
+    );
+}
+
+#[test]
+fn a_silent_watch_is_shown_with_its_request_and_a_compaction_that_came_in_a_snapshot() {
+    let call = json!({ "text": "Watch({}) at n1" });
+    let method = json!({ "method": "Watch" });
+    let events = [
+        event(10, 2, "applied", json!({ "compacts": 15 })),
+        trace_event::event(20, EventSource::Client(111), "invoked", call),
+        trace_event::event(40, EventSource::World, "violation", method),
+    ];
+    let message = "`Watch` on n1: no fault explains its silence\nrequest:  Watch({})";
+    assert_eq!(
+        found_at("LIVE", message, &events, 2),
+        [
+            of(10, "n2", false),
+            of(20, "c111", false),
+            of(40, "c111", true)
+        ]
     );
 }
 
