@@ -1,10 +1,10 @@
 //! Responses that contradict the applied commands: XO, SNAP, STALE, and LIN by revision. These oracles check a
-//! response at the moment when a client receives it.
+//! response at the moment when a client receives it. A compaction that comes too early contradicts those commands too.
 
 use super::{
     FailedRun, KeyEvent, files,
     history::{self, responding_node, response, response_by_id},
-    nodes, number_after, sentence, written_at,
+    nodes, number_after, positions, sentence, written_at,
 };
 use crate::{
     report::{operations::ClientOperation, trace_event::TraceEvent},
@@ -112,6 +112,34 @@ fn expected_and_returned(run: &FailedRun<'_>) -> Vec<KeyEvent> {
 fn writer<'a>(run: &FailedRun<'a>, revision: u64) -> Option<&'a ClientOperation> {
     let wrote = |op: &&ClientOperation| op.made && op.revision == Some(revision);
     run.operations.iter().find(wrote)
+}
+
+/// API without a call: the compaction that the message names, and the write that is too recent for it. The oracle checks an entry
+/// before its node reports it as applied.
+pub(super) fn early_compaction(run: &FailedRun<'_>) -> Vec<KeyEvent> {
+    let Some(&entry) = positions(run.message).first() else {
+        return Vec::new();
+    };
+    let is_it = |event: &TraceEvent| {
+        event.position("at") == Some(entry) && event.number("compacts").is_some()
+    };
+    let Some(at) = run.first(run.events.len(), is_it) else {
+        return Vec::from_iter(run.violation_event(run.message));
+    };
+    let event = &run.events[at];
+    let mut found = vec![run.contradiction(at, sentence(event, "applies too early"))];
+    if let Some(op) = event
+        .number("compacts")
+        .and_then(|first| writer(run, first))
+    {
+        found.extend(response_by_id(
+            run,
+            op.op,
+            false,
+            "wrote the oldest revision that is left",
+        ));
+    }
+    found
 }
 
 /// The entry that the node had applied and whose effect its response lacks.

@@ -89,6 +89,7 @@ pub(super) fn key_events(run: &FailedRun<'_>) -> Vec<KeyEvent> {
         "DUR" => history::lost_write(run),
         "LIVE" if run.method() == "Watch" => calls::wrong_watch(run),
         "LIVE" => protocol::no_progress(run),
+        "API" if run.method().is_empty() => answers::early_compaction(run),
         "WAT" => calls::wrong_watch(run),
         _ => Vec::new(),
     };

@@ -415,6 +415,17 @@ fn a_silent_watch_is_shown_with_its_request_and_a_compaction_that_came_in_a_snap
 }
 
 #[test]
+fn an_early_compaction_is_shown_although_its_event_follows_the_violation() {
+    let events = [
+        vote(40, 3, 1, 5),
+        violation(40),
+        event(40, 1, "applied", json!({ "at": [9, 1], "compacts": 15 })),
+    ];
+    let message = "entry 9@1 discards the history before revision 15 of 20";
+    assert_eq!(found_at("API", message, &events, 1), [of(40, "n1", true)]);
+}
+
+#[test]
 fn positions_nodes_and_numbers_are_parsed_from_messages() {
     assert_eq!(
         positions("n1 had 12@3 on its disk, and 4@1"),
