@@ -116,13 +116,18 @@ impl StringClient {
             }
             world.begin(self.number, operation);
             if let Err(violation) = Box::pin(self.operate()).await {
-                let what = format!(
-                    "c{}, operation {operation}: {}",
-                    self.number, violation.what
-                );
-                world.report(Violation::new(violation.oracle, what));
+                world.report(self.explain(violation));
             }
         }
+    }
+
+    /// Names the present operation in a violation, so that a report can mark its last command.
+    pub(super) fn explain(&self, violation: Violation) -> Violation {
+        let what = format!(
+            "c{}, operation {}: {}",
+            self.number, self.operation, violation.what
+        );
+        Violation { what, ..violation }
     }
 
     async fn operate(&mut self) -> OracleResult {

@@ -42,7 +42,8 @@ impl StringClient {
     /// Sets the key, and makes one of the three checks. A request that fails ends it.
     pub(super) async fn check_deadlines(&mut self) -> OracleResult {
         let began_ms = self.now_ms();
-        if self.run_steps(SET_KEY, KEY).await?.is_some() {
+        let unserved = self.run_steps(SET_KEY, KEY).await;
+        if unserved.map_err(|it| self.explain(it))?.is_some() {
             return Ok(());
         }
         let checked = match self.rng.below(3) {

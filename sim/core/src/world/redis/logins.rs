@@ -99,7 +99,8 @@ impl StringClient {
                 return Ok(());
             }
         }
-        self.run_steps(LOGINS, GUEST).await?;
+        let verdict = self.run_steps(LOGINS, GUEST).await;
+        verdict.map_err(|it| self.explain(it))?;
         self.check_neighbours().await
     }
 

@@ -51,7 +51,7 @@ impl StringClient {
                 match client.run_steps(errand, prefix).await {
                     Ok(Some(it)) if has_small_bounds && exceeds_bound(&it.reply) => Ok(Ok(())),
                     Ok(Some(it)) => Err(format!("`{}` is answered with {}", it.step, it.reply)),
-                    verdict => Ok(verdict.map(drop)),
+                    verdict => Ok(verdict.map(drop).map_err(|it| client.explain(it))),
                 }
             }
         };
