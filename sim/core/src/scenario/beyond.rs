@@ -163,10 +163,8 @@ impl Judge {
 
     /// Returns true if those are a majority of a group.
     fn keeps_majority(&self, shard: ShardId) -> bool {
-        let (whole, sets) = (
-            self.whole_nodes(),
-            self.world.group(shard, |it| it.voter_sets()),
-        );
+        let whole = self.whole_nodes();
+        let sets = self.world.group(shard, |it| it.voter_sets());
         sets.iter()
             .all(|voters| 2 * voters.intersection(&whole).count() > voters.len())
     }

@@ -86,7 +86,8 @@ impl Judge {
     /// Checks that each node of the core writes to all shards, lists and watches, and that backups go on.
     async fn check_services(&self, outage: &LastingOutage) -> OracleResult {
         let world = &self.world;
-        let (text, began_us) = (outage.describe(), world.now_us());
+        let text = outage.describe();
+        let began_us = world.now_us();
         self.begin_outage(&text).await;
         let is_in_core = |node| {
             let leader = world.group(SHARD, |group| group.leader());

@@ -199,7 +199,8 @@ impl Judge {
             .recorder
             .invoke(LAST_CLIENT, world.now_us(), call.clone());
         let request = request_of(call);
-        let (floor, progress) = (world.revision_replied(), world.progress(node));
+        let floor = world.revision_replied();
+        let progress = world.progress(node);
         let trip = draw(world.seed.get(), LAST_TRIP, world.now_us());
         let result = RequestSender::patient(&world.plan)
             .send(world, node, &request, None, trip)

@@ -100,7 +100,8 @@ impl Judge {
         let world = &self.world;
         let mut clients = Vec::new();
         for number in world.plan.clients() {
-            let (machine, world) = (world.client_machine(number), world.clone());
+            let machine = world.client_machine(number);
+            let world = world.clone();
             match world.plan.api.role(number) {
                 Some(ClientRole::Redis) => {
                     clients.push(machine.spawn(StringClient::new(world, number).run()));

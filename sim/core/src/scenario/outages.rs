@@ -74,7 +74,8 @@ impl Judge {
     async fn check_outage(&self, index: usize, nodes: &[NodeId]) -> OracleResult {
         let world = &self.world;
         let rng = &mut draw(world.plan.seed, OUTAGE, 0);
-        let (shard, shards) = (world.nemesis.shard_of(index), world.data_shards().len());
+        let shard = world.nemesis.shard_of(index);
+        let shards = world.data_shards().len();
         let is_everywhere = nodes.len() >= 2 && nodes.len() == world.node_ids().len();
         match (&world.plan.faults[index].what, nodes) {
             (FaultKind::ShardCut { .. }, _) if is_everywhere && shard == SHARD && shards > 0 => {

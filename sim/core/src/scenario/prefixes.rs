@@ -17,7 +17,8 @@ impl Judge {
             return Ok(());
         }
         let scan = |gateway: Gateway, context: RequestContext| async move {
-            let (mut keys, mut start) = (0, Some(Bytes::new()));
+            let mut keys = 0;
+            let mut start = Some(Bytes::new());
             while let Some(key) = start {
                 let part = gateway.prefix_sizes(key, context.clone()).await?;
                 keys += part.prefixes.iter().map(|(_, it)| it.keys).sum::<u64>();

@@ -26,10 +26,8 @@ impl Judge {
     ) -> OracleResult {
         let world = &self.world;
         let nodes = &Vec::from_iter(world.agreed_roster().membership.voters);
-        let (shard, other) = (
-            world.nemesis.shard_of(fault),
-            *rng.pick(&world.data_shards()),
-        );
+        let shard = world.nemesis.shard_of(fault);
+        let other = *rng.pick(&world.data_shards());
         let voters = world.group(shard, |group| group.membership.voters.clone());
         let full = BTreeSet::from_iter(full.iter().copied());
         if 2 * voters.intersection(&full).count() <= voters.len() {

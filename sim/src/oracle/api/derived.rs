@@ -51,7 +51,8 @@ fn difference(moment: StoreMoment<'_>, reader: &Reader) -> Option<ReaderDifferen
     if reader.revision() != moment.revision() || reader.compacted() != moment.compacted() {
         return Some(ReaderDifference::Revisions);
     }
-    let (settings, users) = (reader.settings(), moment.users());
+    let settings = reader.settings();
+    let users = moment.users();
     let auth = &settings.auth;
     let has_user = |(name, user): (&String, &crate::oracle::reference::ReferenceUser)| {
         auth.user(name)

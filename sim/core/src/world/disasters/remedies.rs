@@ -70,7 +70,8 @@ impl Disasters {
     ) -> Result<Option<Arc<World>>, Violation> {
         let world = &self.world.get();
         let wrong = |what: String| Violation::new("REST", format!("forcing {node}: {what}"));
-        let (config, bench) = (world.config(node), Workbench::new(node, rng));
+        let config = world.config(node);
+        let bench = Workbench::new(node, rng);
         let image = world.drive(node).image(0);
         let clock = Clock::system();
         match Box::pin(force_new_cluster(

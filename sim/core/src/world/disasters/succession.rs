@@ -94,7 +94,8 @@ impl World {
         inheritance: Option<&Inheritance>,
     ) -> Arc<World> {
         let oracles = origin.ask_oracles(|oracles| oracles.successor(&plan, inheritance));
-        let (notes, burst_client) = (self.notes.clone(), self.nemesis.burst_client);
+        let notes = self.notes.clone();
+        let burst_client = self.nemesis.burst_client;
         let next = World::after(Some(self), plan, notes, oracles, burst_client);
         self.pass_record_to(&next);
         next.nemesis.continue_bursts(&self.nemesis);

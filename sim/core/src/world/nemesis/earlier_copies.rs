@@ -39,7 +39,8 @@ impl Nemesis {
     /// one of them meanwhile, or has begun a segment of its log.
     pub(super) async fn copy_files(self: Arc<Self>, index: usize, node: NodeId, file_ms: u64) {
         let world = &self.world.get();
-        let (drive, incarnation) = (world.drive(node), world.incarnation(node));
+        let drive = world.drive(node);
+        let incarnation = world.incarnation(node);
         let (paths, copy) = (drive.paths(), drive.image(0));
         copy.wipe();
         let mut is_whole = true;
