@@ -8,9 +8,10 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use sisyphus::machine::{Op, Reply, Txn};
-use sisyphus::types::RequestId;
-
+use sisyphus::{
+    machine::{Op, Reply, Txn},
+    types::RequestId,
+};
 use sisyphus_sim_core::{
     oracle::{OracleResult, Violation, exchange::Exchange},
     trace::{describe_difference, describe_reply, describe_txn, request_name},
@@ -149,10 +150,9 @@ mod tests {
         machine::{Command, OpResult, Request},
         types::{LogPosition, NodeId},
     };
-
-    use super::*;
     use sisyphus_sim_core::oracle::exchange::{ClientReply, ClientRequest, NodeProgress};
 
+    use super::*;
     use crate::oracle::reference::tests::{all, put, request, truth};
 
     fn passes(truth: &ReferenceStore, request: Option<RequestId>, txn: Txn, reply: Reply) -> bool {

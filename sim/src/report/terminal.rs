@@ -2,8 +2,10 @@
 
 use std::fmt::Write;
 
-use super::trace_event::{TraceEvent, readable};
-use super::{html, name_of, operations_text, save, side_report, side_summary};
+use super::{
+    html, name_of, operations_text, save, side_report, side_summary,
+    trace_event::{TraceEvent, readable},
+};
 use crate::{plan::Plan, run::run, seed::SeedOutcome, trace::first_difference, world::RunOutcome};
 
 /// The number of events before the violation that are printed.

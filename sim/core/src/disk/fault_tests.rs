@@ -4,8 +4,10 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use sisyphus::env::Disk;
 
-use super::tests::{contents, drive, run, synced_file};
-use super::*;
+use super::{
+    tests::{contents, drive, run, synced_file},
+    *,
+};
 use crate::plan::Corruption;
 
 const ALWAYS: u32 = 1_000_000;

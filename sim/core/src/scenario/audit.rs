@@ -12,11 +12,10 @@ use sisyphus::{
 use tokio::time::sleep;
 
 use super::Judge;
-use crate::world::replicas;
 use crate::{
     draw::{Stream, draw},
     oracle::{OracleResult, Violation},
-    world::{POLL, inspections::unreadable},
+    world::{POLL, inspections::unreadable, replicas},
 };
 
 /// The past revisions at which stores are read.

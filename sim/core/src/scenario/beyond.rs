@@ -18,10 +18,8 @@ use sisyphus::{
 };
 use sisyphus_checker::history::Call;
 
-use super::Judge;
-use super::health::LAG_PATIENCE_US;
-use crate::world::replicas;
-use crate::{client::key, oracle::OracleResult};
+use super::{Judge, health::LAG_PATIENCE_US};
+use crate::{client::key, oracle::OracleResult, world::replicas};
 
 impl Judge {
     /// Runs these checks.

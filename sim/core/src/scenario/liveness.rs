@@ -9,15 +9,14 @@ use sisyphus::{
 };
 use sisyphus_checker::history::{Call, Outcome};
 
-use super::Judge;
-use super::health::Ailments;
-use crate::world::replicas;
+use super::{Judge, health::Ailments};
 use crate::{
     api::Services,
     client::{CallError, RequestSender, key, outcome_of, request_of},
     draw::{Stream, draw},
     oracle::{OracleResult, Violation, ablation::counted, exchange::Exchange},
     plan::{CLIENTS_MAX, Trigger},
+    world::replicas,
 };
 
 /// The travel times of the final requests.

@@ -32,13 +32,13 @@ mod skew;
 
 use std::{sync::Arc, time::Duration};
 
-use crate::rare;
 use serde_json::json;
 
 use crate::{
     client::{LIBRARY_CLIENT, SimClient, run_library_client},
     oracle::Oracles,
     plan::{ClientRole, Plan},
+    rare,
     trace::EventSource,
     world::{ApiClient, Notes, RunOutcome, StringClient, World},
 };

@@ -22,8 +22,7 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
-use super::Judge;
-use super::health::Ailments;
+use super::{Judge, health::Ailments};
 use crate::{
     api::ApiRequest,
     draw::{Stream, draw},

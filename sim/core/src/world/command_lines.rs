@@ -6,21 +6,21 @@ use sisyphus::{
     config::{Advertise, Config, InitialMember, Limits, Listen, Tls},
     gateway::SHARD,
     lifecycle::settings::Settings,
+    machine::{TEST_VERSION, VERSION},
     types::{Endpoint, NodeId},
 };
 
-use super::membership::peer_url;
 use super::{
     World,
     fleet::{CLIENT_PORT, LaunchSpec, address_of},
     kubernetes::{SET, host_name, pod_name},
+    membership::peer_url,
 };
 use crate::{
     draw::{Stream, draw},
     plan::Deployment,
     server::MemberFlags,
 };
-use sisyphus::machine::{TEST_VERSION, VERSION};
 
 /// The name of a cluster whose founders are listed.
 const CLUSTER: &str = "simulated";

@@ -18,6 +18,7 @@ use sisyphus::{
     gateway::SHARD,
     machine::{ROOT, ShardPlacement, SlotMap},
     raft::Aim,
+    rng::Rng,
     types::NodeId,
 };
 
@@ -29,7 +30,6 @@ use crate::{
     server::PeerList,
     trace::EventSource,
 };
-use sisyphus::rng::Rng;
 
 /// The port of all machines for clients.
 pub(super) const CLIENT_PORT: u16 = 2_379;

@@ -6,6 +6,7 @@ use std::{
     sync::{Arc, Weak},
 };
 
+use bytes::Bytes;
 use serde_json::json;
 use sisyphus::{
     gateway::SHARD,
@@ -13,6 +14,7 @@ use sisyphus::{
     node::Event,
     types::{Certainty, Index, NodeId, RequestId, Revision, ShardId},
 };
+use sisyphus_checker::history::History;
 
 use super::{
     World,
@@ -22,12 +24,12 @@ use super::{
     outcome::OperationCounts,
     triggers::{EventTriggers, events_of_disk, events_of_replica},
 };
-use crate::oracle::ablation::counted;
 use crate::{
     coverage::{self, StateTransition, WRITES_LOST},
     disk::{DiskEvent, Hook},
     oracle::{
         OracleResult, Oracles, Violation,
+        ablation::counted,
         calls::{CallEvent, CallId},
         exchange::{Exchange, NodeProgress},
     },
@@ -35,8 +37,6 @@ use crate::{
     rare,
     trace::{EventSource, Journal, Lines, ReplicaEvent},
 };
-use bytes::Bytes;
-use sisyphus_checker::history::History;
 
 /// The oracles that first see a loss of writes: a leader lacks them, or has a term that another one has had.
 const SIGNS_OF_LOSS: [&str; 2] = ["LC", "ELS"];

@@ -2,9 +2,9 @@
 //!
 //! An operator repeats a request at one node after the other, until it is accepted or impossible. That may outlast the faults.
 
-use parking_lot::Mutex;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use serde_json::json;
 use sisyphus::{
     cluster::Reason,

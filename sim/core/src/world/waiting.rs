@@ -1,12 +1,13 @@
 //! Polls and retries. Those of the checks have a deadline, and end when a server fails. Those of operators may outlast the faults,
 //! and the checks bound them.
 
+use std::{fmt::Display, time::Duration};
+
 use sisyphus::{
     gateway::{Gateway, RequestContext},
     machine::Caller,
     types::NodeId,
 };
-use std::{fmt::Display, time::Duration};
 use tokio::time::timeout;
 
 use crate::{

@@ -3,9 +3,7 @@
 //! After a split, an entry that hands out revisions stands for the writes that the data shards have made at them. So the states
 //! after the entries of the system group are those that a read can show, with shards as without.
 
-use std::sync::Arc;
-
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
 use sisyphus::{

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use sisyphus::rpc::etcd::TOO_MANY_REQUESTS;
-use sisyphus::rpc::proto::v3electionpb::LeaderKey;
+use sisyphus::rpc::{etcd::TOO_MANY_REQUESTS, proto::v3electionpb::LeaderKey};
 use tonic::{Code, Status};
 
 use super::users::{ROOT_PASSWORD, SETUP_STEPS, setup_request};
@@ -80,7 +79,8 @@ impl ClientMemory {
     }
 
     fn learn_response(&mut self, request: &ApiRequest, response: &ApiResponse) {
-        use {ApiRequest as Asked, ApiResponse as Got};
+        use ApiRequest as Asked;
+        use ApiResponse as Got;
         let revision = response.header().map_or(0, |header| header.revision);
         self.revision = self.revision.max(revision);
         match (request, response) {

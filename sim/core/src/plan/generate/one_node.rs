@@ -4,8 +4,7 @@
 
 use std::{iter::once, ops::Range};
 
-use sisyphus::node::ROLL_CALL_MS;
-use sisyphus::{config::Limits, rng::Rng, types::NodeId};
+use sisyphus::{config::Limits, node::ROLL_CALL_MS, rng::Rng, types::NodeId};
 
 use super::{Feature, disasters::keep_whole_logs};
 use crate::{

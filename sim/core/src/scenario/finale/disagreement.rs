@@ -17,11 +17,10 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
-use crate::scenario::Judge;
 use crate::{
     draw::{Stream, draw},
     oracle::{OracleResult, Violation},
-    scenario::requests::NodeResponse,
+    scenario::{Judge, requests::NodeResponse},
     world::{NO_FAULT, WHOLE_CLUSTER},
 };
 

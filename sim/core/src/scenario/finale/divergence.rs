@@ -11,10 +11,10 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
-use crate::scenario::Judge;
 use crate::{
     draw::{Stream, draw},
     oracle::{OracleResult, Violation},
+    scenario::Judge,
     stored_state::{committed_tail, falsify},
     workbench::as_process,
     world::WHOLE_CLUSTER,

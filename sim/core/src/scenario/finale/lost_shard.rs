@@ -16,10 +16,10 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
-use crate::scenario::Judge;
 use crate::{
     draw::{Stream, draw},
     oracle::{OracleResult, Violation},
+    scenario::Judge,
     world::NO_FAULT,
 };
 

@@ -23,10 +23,10 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
-use crate::scenario::Judge;
 use crate::{
     oracle::{OracleResult, Violation},
     plan::{FaultKind, Trigger},
+    scenario::Judge,
     world::POLL,
 };
 

@@ -19,12 +19,12 @@ use sisyphus::{
 use tokio::time::sleep;
 
 use super::POLL;
-use crate::scenario::Judge;
 use crate::{
     disk::Drive,
     draw::{Stream, draw},
     oracle::{OracleResult, Violation},
     plan::LogRot,
+    scenario::Judge,
     server::{LocalPeers, expect_refusal},
     stored_state::{DriveFiles, files_of},
     workbench::{DiskCut, Workbench, as_process},

@@ -1,6 +1,5 @@
 //! The last writes of a process that stops gracefully, which it must archive.
 
-use super::Backups;
 use std::{collections::BTreeSet, time::Duration};
 
 use sisyphus::{
@@ -10,6 +9,7 @@ use sisyphus::{
     types::{Index, NodeId},
 };
 
+use super::Backups;
 use crate::{oracle::backups::BackupEvent, rare};
 
 /// The time that the last requests of clients have.

@@ -16,9 +16,9 @@ mod reports;
 mod restores;
 mod sources;
 
-use parking_lot::Mutex;
 use std::{collections::BTreeMap, sync::Arc};
 
+use parking_lot::Mutex;
 use sisyphus::{config::BackupSchedule, env::Clock, rng::Rng, types::NodeId};
 
 pub(super) use self::{

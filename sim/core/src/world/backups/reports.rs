@@ -1,6 +1,5 @@
 //! The reports of a server about its backups, on their way to the trace and the oracles.
 
-use super::Backups;
 use std::sync::{Arc, Weak};
 
 use serde_json::json;
@@ -10,6 +9,7 @@ use sisyphus::{
     types::NodeId,
 };
 
+use super::Backups;
 use crate::{
     oracle::{Violation, backups::BackupEvent},
     trace::EventSource,

@@ -11,7 +11,6 @@ use sisyphus::{
 };
 
 use super::{Backups, object_store::PlaceCopy};
-use crate::world::disasters::is_unfit_survivor;
 use crate::{
     disk::Drive,
     oracle::{
@@ -21,6 +20,7 @@ use crate::{
     },
     plan::RestoreSource,
     stored_state::read_log,
+    world::disasters::is_unfit_survivor,
 };
 
 /// The data of a restore, and the result that is owed.

@@ -14,10 +14,9 @@ use sisyphus::{
 use tokio::time::sleep;
 
 use super::REQUEST_TIMEOUT;
-use crate::world::WorldLink;
 use crate::{
     draw::{Stream, draw},
-    world::{failure_policy::Copies, processes::Falsification},
+    world::{WorldLink, failure_policy::Copies, processes::Falsification},
 };
 
 /// The choice whether the operator acts before the faults have ended.

@@ -15,8 +15,7 @@ use sisyphus::{
     types::NodeId,
 };
 
-use super::Falsifier;
-use super::{PAUSE, WHOLE_CLUSTER};
+use super::{Falsifier, PAUSE, WHOLE_CLUSTER};
 use crate::{
     oracle::{OracleResult, Violation},
     stored_state::{committed_tail, falsify},

@@ -12,8 +12,7 @@ use sisyphus::{
     types::{NodeId, Revision},
 };
 
-use super::Disasters;
-use super::{Disaster, PAUSE};
+use super::{Disaster, Disasters, PAUSE};
 use crate::{
     disk::Drive,
     oracle::{OracleResult, Violation, backups::Inheritance},

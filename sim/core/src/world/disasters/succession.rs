@@ -6,7 +6,6 @@ use serde_json::json;
 use sisyphus::types::NodeId;
 use sisyphus_checker::history::{self, Call, Outcome};
 
-use crate::world::backups::RestoredFounder;
 use crate::{
     api::has_unique_values,
     disk::Drive,
@@ -15,7 +14,7 @@ use crate::{
     plan::{CLIENTS_MAX, Plan, Trigger},
     trace::EventSource,
     workbench::assign_unused_address,
-    world::{World, server},
+    world::{World, backups::RestoredFounder, server},
 };
 
 /// A time that no run reaches, in milliseconds.

@@ -14,8 +14,7 @@ use sisyphus::{
 };
 use tokio::time::sleep;
 
-use super::Falsifier;
-use super::{PAUSE, REQUEST_TIMEOUT};
+use super::{Falsifier, PAUSE, REQUEST_TIMEOUT};
 use crate::{oracle::Violation, trace::EventSource, world::processes::Falsification};
 
 /// The key, which is outside the ranges of all clients.

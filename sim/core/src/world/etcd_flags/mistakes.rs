@@ -15,14 +15,13 @@ use async_trait::async_trait;
 use sisyphus::{lifecycle::PeerPorts, rng::Rng, rpc::proto::etcdserverpb::Member, types::NodeId};
 use tokio::time::{sleep, timeout};
 
-use crate::world::membership::MemberOperator;
 use crate::{
     disk::Drive,
     draw::{Stream, draw},
     oracle::Violation,
     server::{MemberFlags, MemberListResult, unless_refused},
     workbench::{Workbench, as_process},
-    world::{fleet::address_of, peer_ports::PeerPortClient},
+    world::{fleet::address_of, membership::MemberOperator, peer_ports::PeerPortClient},
 };
 
 /// The choice of the mistakes.

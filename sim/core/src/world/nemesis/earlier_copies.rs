@@ -3,14 +3,13 @@
 //! Writes are then safe only if a node that has them is reachable when the victim starts. If another fault acts then, the
 //! first sign of their loss is no violation: the run continues beyond the budget.
 
-use super::Nemesis;
-use super::Task;
 use std::{sync::Arc, time::Duration};
-use tokio::time::sleep;
 
 use serde_json::json;
 use sisyphus::{gateway::SHARD, types::NodeId};
+use tokio::time::sleep;
 
+use super::{Nemesis, Task};
 use crate::{
     disk::Drive,
     plan::{Corruption, FaultKind},

@@ -5,8 +5,7 @@ use std::{sync::Arc, time::Duration};
 use sisyphus::types::NodeId;
 use tokio::time::sleep;
 
-use super::Nemesis;
-use super::{ActiveFault, Task};
+use super::{ActiveFault, Nemesis, Task};
 use crate::{
     plan::{Corruption, FaultKind},
     workbench::as_process,

@@ -1,15 +1,14 @@
 //! The links that a partition cuts, and the loss of the frames of one group.
 
-use bytes::Bytes;
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use sisyphus::{
     rpc::{self, RelayedFrame},
     types::{NodeId, ShardId},
 };
 
-use super::Nemesis;
-use super::{ActiveFault, Task};
+use super::{ActiveFault, Nemesis, Task};
 use crate::{
     plan::{Cut, Direction, FaultKind},
     world::fleet::machine_ids,

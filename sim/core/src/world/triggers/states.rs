@@ -10,8 +10,10 @@ use sisyphus::{
     types::{NodeId, ShardId},
 };
 
-use crate::plan::{Condition, Plan, Trigger};
-use crate::world::nemesis::Nemesis;
+use crate::{
+    plan::{Condition, Plan, Trigger},
+    world::nemesis::Nemesis,
+};
 
 /// The interval between two evaluations, in microseconds of virtual time.
 const POLL_US: u64 = 3_000;
