@@ -138,7 +138,8 @@ impl Leader {
     fn start_round(&mut self, shared: &mut SharedState) {
         self.round += 1;
         let round = self.round;
-        self.lease.begin(round, shared.now_us);
+        self.lease
+            .begin(round, shared.now_us, shared.send_times_max);
         if self.has_committed_in_term(shared) {
             self.reads.begin(round, shared.commit);
         }

@@ -37,7 +37,7 @@ const GRAIN_US: u64 = 1_000;
 
 /// The number of send times kept. An answer that arrives later than this covers, with the interval above,
 /// finds its round forgotten and extends no lease.
-const SENT_MAX: usize = 256;
+pub const SEND_TIMES_MAX: usize = 256;
 
 /// The longest promise that is counted, 12 days in microseconds, so that sums of times cannot overflow.
 const PROMISE_US_MAX: u64 = 1 << 40;
@@ -55,13 +55,13 @@ pub(super) struct Lease {
 }
 
 impl Lease {
-    /// Records the start of a heartbeat round, before any of its messages is sent.
-    pub fn begin(&mut self, round: u64, now_us: u64) {
+    /// Records the start of a heartbeat round, before any of its messages is sent. At most `times_max` times are kept.
+    pub fn begin(&mut self, round: u64, now_us: u64, times_max: usize) {
         let is_due = |(_, last_us): &(u64, u64)| now_us >= last_us + GRAIN_US;
         if !self.sent.back().is_none_or(is_due) {
             return;
         }
-        if self.sent.len() == SENT_MAX {
+        if self.sent.len() >= times_max {
             self.sent.pop_front();
         }
         self.sent.push_back((round, now_us));
@@ -111,9 +111,9 @@ mod tests {
     #[test]
     fn a_lease_starts_at_the_beginning_of_its_round_or_earlier() {
         let mut lease = Lease::default();
-        lease.begin(1, 5_000);
-        lease.begin(2, 5_000 + GRAIN_US - 1);
-        lease.begin(3, 5_000 + GRAIN_US);
+        lease.begin(1, 5_000, SEND_TIMES_MAX);
+        lease.begin(2, 5_000 + GRAIN_US - 1, SEND_TIMES_MAX);
+        lease.begin(3, 5_000 + GRAIN_US, SEND_TIMES_MAX);
         assert_eq!(
             [1, 2, 3].map(|round| lease.sent_us(round)),
             [Some(5_000), None, Some(5_000 + GRAIN_US)]
@@ -129,12 +129,15 @@ mod tests {
     #[test]
     fn the_number_of_send_times_is_bounded_and_forgotten_rounds_extend_no_lease() {
         let mut lease = Lease::default();
-        for round in 1..=10 * SENT_MAX as u64 {
-            lease.begin(round, round * GRAIN_US);
+        for round in 1..=10 * SEND_TIMES_MAX as u64 {
+            lease.begin(round, round * GRAIN_US, SEND_TIMES_MAX);
         }
-        assert_eq!(lease.sent.len(), SENT_MAX);
-        assert_eq!(lease.promise_end_us(9 * SENT_MAX as u64, 100, 0), None);
-        let last = 10 * SENT_MAX as u64;
+        assert_eq!(lease.sent.len(), SEND_TIMES_MAX);
+        assert_eq!(
+            lease.promise_end_us(9 * SEND_TIMES_MAX as u64, 100, 0),
+            None
+        );
+        let last = 10 * SEND_TIMES_MAX as u64;
         let end = last * GRAIN_US + 98;
         assert_eq!(lease.promise_end_us(last, 100, 0), Some(end));
     }

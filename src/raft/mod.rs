@@ -255,6 +255,8 @@ pub use conflict::LogConflict;
 pub use conflict::LossFinding;
 #[doc(hidden)]
 pub use leap::{LEAP_MAX, is_same_history};
+#[doc(hidden)]
+pub use lease::SEND_TIMES_MAX;
 pub use membership::{Aim, MEMBERS_MAX, Membership, NewMembership};
 pub use message::{Body, Entry, Message, Payload};
 #[doc(hidden)]

@@ -187,6 +187,12 @@ impl Raft {
         self.shared.reads_max = reads_max;
     }
 
+    /// Lets a leader keep fewer send times than [`SEND_TIMES_MAX`](super::SEND_TIMES_MAX).
+    #[doc(hidden)]
+    pub fn limit_send_times(&mut self, send_times_max: usize) {
+        self.shared.send_times_max = send_times_max;
+    }
+
     /// Begins a leadership transfer (thesis §3.10) to this voter, or to the most suitable one, and returns
     /// its id. Meanwhile commands are refused. They are accepted again if the successor has not started an
     /// election within an election timeout.

@@ -12,7 +12,7 @@ use super::{
     Base, Body, Entry, HardState, LogConflict, Loss, LossFinding, Membership, Message, Notice,
     PRIORITY_MAX, RaftConfig, Ready, Restored,
 };
-use super::{census::Census, reads::READS_MAX};
+use super::{census::Census, lease::SEND_TIMES_MAX, reads::READS_MAX};
 use crate::rng::Rng;
 use crate::types::{Index, LogPosition, NodeId, Term};
 
@@ -31,6 +31,8 @@ pub(super) struct SharedState {
     pub commit: Index,
     /// The largest number of reads that wait, and of requests for their indexes.
     pub reads_max: usize,
+    /// The largest number of heartbeats whose send times a leader keeps.
+    pub send_times_max: usize,
     /// The last index that was passed to the state machine.
     pub applying: Index,
     /// The last index that the state machine has applied.
@@ -108,6 +110,7 @@ impl SharedState {
         );
         let mut shared = SharedState {
             reads_max: READS_MAX,
+            send_times_max: SEND_TIMES_MAX,
             disk: PersistedLog::new(hard_state, &log),
             term: hard_state.term,
             vote: hard_state.vote,

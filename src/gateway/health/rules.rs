@@ -11,6 +11,7 @@ use super::{
 use crate::{
     SHARD,
     cluster::member_label,
+    env::rare,
     raft::Aim,
     types::{NodeId, ShardId},
 };
@@ -306,7 +307,8 @@ impl HealthFacts {
     fn of_even_voters(&self) -> Option<HealthFinding> {
         let time = self.trends.even_voters?;
         let voters = self.shards.first()?.membership.voters.len();
-        (voters > 2 && time >= EVEN_VOTERS_MAX).then(|| {
+        let time_max = rare::interval("even voters", EVEN_VOTERS_MAX, Duration::from_secs(1));
+        (voters > 2 && time >= time_max).then(|| {
             let cause = format!(
                 "{voters} voters tolerate no more failures than {}",
                 voters - 1

@@ -45,7 +45,7 @@ use crate::{
         shard::{SYSTEM, shard_dir},
         status::StatusCell,
     },
-    raft::{READS_MAX, Raft, RaftConfig},
+    raft::{READS_MAX, Raft, RaftConfig, SEND_TIMES_MAX},
     rng::Rng,
     types::ShardId,
 };
@@ -235,6 +235,7 @@ fn assemble(
     let mut raft = Raft::recalling(raft_config(config), restored, recalled, raft_rng, began_us);
     raft.set_wall_ms(clock.wall_ms());
     raft.limit_reads(rare::bound("the reads that wait", READS_MAX, 2));
+    raft.limit_send_times(rare::bound("send times of heartbeats", SEND_TIMES_MAX, 2));
     // A holder of a more recent log is asked at every heartbeat, and must not expire in between.
     let patience = ROLL_CALL_MS.div_ceil(config.limits.tick_ms);
     raft.call_roll(patience.max(config.limits.election_ticks.into()));
