@@ -21,6 +21,9 @@ const SMALL: f64 = 0.25;
 /// The largest small bound, as a multiple of the least one.
 const SMALL_FACTOR_MAX: usize = 8;
 
+/// The number of times for which a rare event is new to a run.
+const NOVEL_TIMES: u64 = 2;
+
 thread_local! {
     static RUN: RefCell<Run> = RefCell::new(Run::default());
     /// The seed of the bounds; `None` in a run with the usual ones.
@@ -31,6 +34,8 @@ thread_local! {
 struct Run {
     /// The number of times that each rare event has happened.
     seen: BTreeMap<&'static str, u64>,
+    /// True if one of them has happened that was still new, since the last [`take_novelty`].
+    has_novelty: bool,
     /// The seed of the unlikely paths; `None` in a run without them.
     seed: Option<u64>,
     /// The generator of small limits; `None` in a run with the usual ones.
@@ -74,7 +79,16 @@ pub fn seen() -> BTreeMap<&'static str, u64> {
 
 /// Records that the rare event of this name has happened.
 pub fn probe(name: &'static str) {
-    RUN.with_borrow_mut(|run| *run.seen.entry(name).or_default() += 1);
+    RUN.with_borrow_mut(|run| {
+        let count = run.seen.entry(name).or_default();
+        *count += 1;
+        run.has_novelty |= *count <= NOVEL_TIMES;
+    });
+}
+
+/// Returns true if a rare event has happened for one of its first times, since the last call.
+pub(crate) fn take_novelty() -> bool {
+    RUN.with_borrow_mut(|run| std::mem::take(&mut run.has_novelty))
 }
 
 /// Returns an internal limit: `usual`, or a smaller one that is at least `least`. Small ones are as likely as large

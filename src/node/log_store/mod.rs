@@ -326,9 +326,9 @@ impl LogStore {
             ..Persist::default()
         };
         self.append(shard, &copy);
+        rare::probe("entries that kept an old segment were copied forward");
         // An entry replaces everything after it, so a torn copy would end the log early.
         self.wal.commit_atomically().await?;
-        rare::probe("entries that kept an old segment were copied forward");
         self.remove_unneeded().await
     }
 

@@ -37,6 +37,9 @@ const INSPECTED: Stream = Stream::new("look");
 /// The number of votes, the first of a run, after which a disk is inspected in any case.
 const VOTES_MAX: u64 = 3;
 
+/// The number of logs that a snapshot has emptied, the first of a run, which are inspected in any case.
+const RESETS_MAX: u64 = 3;
+
 /// The rate of disk inspections.
 struct InspectionRate {
     /// One promise of so many is compared with the disk, at most `logs_max` in a run.
@@ -76,8 +79,9 @@ pub(super) struct Sampler {
     rate: InspectionRate,
     /// Candidates so far.
     events: u64,
-    /// Inspected votes, logs and stores.
+    /// Inspected votes, emptied logs, other logs, and stores.
     votes: u64,
+    resets: u64,
     logs: u64,
     stores: u64,
 }
@@ -96,6 +100,7 @@ impl Sampler {
             rate: if closely { DENSE } else { SPARSE },
             events: 0,
             votes: 0,
+            resets: 0,
             logs: 0,
             stores: 0,
         }
@@ -117,6 +122,11 @@ impl Sampler {
             },
             Event::Applied { .. } => (DiskPart::Store, self.rate.stores_one_in),
             Event::Installed { .. } => (DiskPart::Store, 2),
+            // From now on the log needs the state of a snapshot.
+            Event::Persisted { reset: Some(_), .. } if self.resets < RESETS_MAX => {
+                self.resets += 1;
+                return Some(DiskPart::Log);
+            }
             _ => return None,
         };
         self.events += 1;

@@ -236,6 +236,10 @@ pub(super) fn disk_hook(world: Weak<World>, machine: NodeId) -> Hook {
         let now = world.now_us();
         let node = world.occupant(machine);
         let triggered = world.monitor.lock().disk_event(now, node, event, path);
+        // A rare step mostly syncs its writes next, and hardly any power loss meets it.
+        if event == DiskEvent::Syncing && rare::take_novelty() {
+            world.inspector.take_crash_images(node);
+        }
         for fault in triggered {
             world.nemesis.inject(fault, Some(node));
         }
