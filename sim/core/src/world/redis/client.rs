@@ -174,6 +174,15 @@ impl StringClient {
         talk: impl FnOnce(RedisSession, Gateway) -> F,
     ) -> Result<A, RedisReply> {
         let node = self.node().await;
+        self.connect_to(node, talk).await
+    }
+
+    /// Uses a new connection to `node`. Errors: a reply that stands for the failure of the connection.
+    async fn connect_to<A: Send + 'static, F: Future<Output = A> + Send + 'static>(
+        &mut self,
+        node: NodeId,
+        talk: impl FnOnce(RedisSession, Gateway) -> F,
+    ) -> Result<A, RedisReply> {
         let rng = Rng::new(self.rng.next_u64());
         let caller = match self.world.plan.users {
             true => Caller::User(
@@ -211,8 +220,9 @@ impl StringClient {
         world.note(source, "invoked", &[count as u64], || {
             json!({ "op": null, "operation": self.operation, "writes": false, "may_be_old": false, "text": request })
         });
+        let node = self.node().await;
         let owed = world.owe_service(COMMAND_TIMEOUT.as_millis() as u64);
-        let replies = self.connect(|mut session, _| async move {
+        let replies = self.connect_to(node, |mut session, _| async move {
             let mut replies = Vec::new();
             for part in commands.split(String::is_empty) {
                 if !replies.is_empty() {
