@@ -40,7 +40,15 @@ fn choose_survivor(
     let has_leader = replicas
         .iter()
         .any(|(_, it)| it.has_leader && !is_former(it));
-    if has_leader || placed.report.membership.has_quorum(votes) {
+    // The shard may have lost its majority before it reported a change of its members.
+    let present = replicas
+        .iter()
+        .map(|(_, it)| it)
+        .filter(|it| !is_former(it));
+    let latest = present.max_by_key(|it| it.last);
+    let logged = latest.and_then(|it| it.membership.as_ref());
+    let membership = logged.unwrap_or(&placed.report.membership);
+    if has_leader || membership.has_quorum(votes) {
         return Err(format!(
             "shard {shard} has a leader or a majority of its replicas, so it needs no recovery: see `sicli shard list`"
         ));
@@ -48,7 +56,7 @@ fn choose_survivor(
     let candidates = replicas
         .iter()
         .filter(|(id, _)| chosen.is_none_or(|it| it == *id));
-    let best = candidates.max_by_key(|(_, it)| it.last).copied();
+    let best = candidates.max_by_key(|(_, it)| it.last).cloned();
     best.ok_or_else(|| match chosen {
         Some(NodeId(id)) => format!("member {id} is down, or has no intact replica of shard {shard}: choose another one"),
         None => format!("no running member has an intact replica of shard {shard}: start one that has, or restore a backup"),

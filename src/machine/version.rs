@@ -90,6 +90,8 @@ pub mod since {
     pub const LINK_CHECKS: u32 = 6;
     /// The log of a new shard begins in the term of its split.
     pub const SPLIT_TERMS: u32 = 6;
+    /// A replica tells the membership in its log to the recovery of its shard.
+    pub const LOGGED_MEMBERS: u32 = 6;
 }
 
 /// Returns the newest cluster version that these members permit.

@@ -10,6 +10,7 @@ use crate::{
         Event,
         log_store::writer::{JOBS_PER_REPLICA, PinReport, WriterJob},
         membership::last_members,
+        shard::SYSTEM,
     },
     raft::{Base, Persist, Raft},
     types::{Index, ShardId},
@@ -27,7 +28,8 @@ pub(super) struct LogQueue {
     pin: Arc<PinReport>,
     /// The [`PinReport::written_bytes`] at which the log was last copied forward.
     copied_at: u64,
-    /// Publishes the membership of the last entry in the log that contains a list of members.
+    /// Publishes the membership of the last entry in the log that contains a list of members. A data shard has no such lists, and
+    /// publishes its last membership.
     pending_roster: watch::Sender<Roster>,
 }
 
@@ -62,6 +64,10 @@ impl LogQueue {
                 membership: group.raft.membership().of_full_members(),
                 members,
             });
+        }
+        let membership = group.raft.membership();
+        if group.outbox.shard != SYSTEM && self.pending_roster.borrow().membership != *membership {
+            (self.pending_roster).send_modify(|roster| roster.membership = membership.clone());
         }
         // There is one batch at a time, so the queue has room unless the node is stopping.
         let _ = (self.jobs).try_send(WriterJob::Persist(group.outbox.shard, persist));

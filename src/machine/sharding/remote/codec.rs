@@ -17,6 +17,7 @@ use crate::{
     codec::{DecodeError, Decoder, put_bytes, put_varint},
     command::{keys, kv, list, put_keys, put_kv},
     lsm::{Seq, ValuePart},
+    raft::Membership,
     sharding::command::{flag, shard},
     types::{LogPosition, NodeId},
     watch::{events::RevisionEvents, filter::EventFilter},
@@ -48,8 +49,12 @@ impl ShardCall {
             CallBody::Answer(ShardAnswer::UnknownFilter) => out.push(12),
             CallBody::Query(ShardQuery::Replica(node)) => put_numbers(out, [13, node.0]),
             CallBody::Answer(ShardAnswer::Replica(it)) => {
-                put_numbers(out, [14, it.last.term, it.last.index, it.revision]);
+                let kind = if it.membership.is_some() { 15 } else { 14 };
+                put_numbers(out, [kind, it.last.term, it.last.index, it.revision]);
                 put_numbers(out, [it.has_leader.into(), it.may_vote.into()]);
+                if let Some(membership) = &it.membership {
+                    membership.encode(out);
+                }
             }
             CallBody::Query(ShardQuery::Leader) => out.push(3),
             CallBody::Query(ShardQuery::Trace { after, term, tag }) => {
@@ -127,11 +132,14 @@ impl ShardCall {
             }),
             12 => CallBody::Answer(ShardAnswer::UnknownFilter),
             13 => CallBody::Query(ShardQuery::Replica(NodeId(number(input)?))),
-            14 => CallBody::Answer(ShardAnswer::Replica(ReplicaState {
+            kind @ (14 | 15) => CallBody::Answer(ShardAnswer::Replica(ReplicaState {
                 last: position(input)?,
                 revision: number(input)?,
                 has_leader: flag(input)?,
                 may_vote: flag(input)?,
+                membership: (kind == 15)
+                    .then(|| Membership::decode(input))
+                    .transpose()?,
             })),
             _ => return Err(input.error("an unknown call")),
         };

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use crate::{
     CommandTag, KeyRange,
     lsm::{Seq, ValuePart},
+    raft::Membership,
     types::{Index, LogPosition, NodeId, Revision, ShardId, Term},
     watch::{events::RevisionEvents, filter::EventFilter},
 };
@@ -141,7 +142,7 @@ pub struct ShardLeader {
 }
 
 /// The state of a replica from which its shard could continue.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaState {
     /// The last entry in its log.
     pub last: LogPosition,
@@ -151,6 +152,8 @@ pub struct ReplicaState {
     pub has_leader: bool,
     /// False if it has lost entries, or if its log has taken its vote.
     pub may_vote: bool,
+    /// The last membership in its log; `None` before the cluster version [`LOGGED_MEMBERS`](crate::since::LOGGED_MEMBERS).
+    pub membership: Option<Membership>,
 }
 
 impl ShardQuery {

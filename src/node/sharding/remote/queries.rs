@@ -15,7 +15,7 @@ use crate::{
     },
     machine::{
         CallBody, CommandTag, QueryResources, ReplicaState, ShardAnswer, ShardCall, ShardQuery,
-        tag_of_command,
+        since, tag_of_command,
     },
     node::{replica::handle::Shard, sharding::Sharding},
     raft::{Entry, Payload},
@@ -163,12 +163,14 @@ impl Sharding {
         let raft = replica.board.read();
         let is_damaged = raft.lacks_state || replica.damage.borrow().is_some();
         let is_intact = raft.applied > 0 && !is_damaged && !self.node.findings.disputed.has(shard);
-        let is_voter = (replica.pending_roster.borrow().membership).is_voter(self.node.config.node);
+        let membership = replica.pending_roster.borrow().membership.clone();
+        let is_told = self.system().reader.cluster_version() >= since::LOGGED_MEMBERS;
         is_intact.then(|| ReplicaState {
             last: raft.last,
             revision: replica.reader.revision(),
             has_leader: raft.leader.is_some(),
-            may_vote: is_voter && !raft.recovering,
+            may_vote: membership.is_voter(self.id()) && !raft.recovering,
+            membership: is_told.then_some(membership),
         })
     }
 }
