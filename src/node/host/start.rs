@@ -61,15 +61,16 @@ impl Node {
             let (node, transport) = (Arc::new(node), environment.transport);
             let restored = logs.remove(&SYSTEM).unwrap_or_default();
             let recovered = RecoveredShard::open(&node, SYSTEM, restored, &mut store).await?;
-            let system = Pipeline::new(&node, recovered, log.clone(), transport.clone());
-            let sharding = Sharding::new(node.clone(), transport);
             let mut data = Vec::new();
             for (shard, restored) in logs {
-                let recovered = RecoveredShard::open(&node, shard, restored, &mut store).await?;
-                data.extend(sharding.assemble(recovered, log.clone()));
+                data.push(RecoveredShard::open(&node, shard, restored, &mut store).await?);
             }
-            // Opening may have changed the logs. The changes are durable before the node sends a message.
+            // Opening may have changed the logs. The changes are durable before a replica exists.
             store.commit().await?;
+            let system = Pipeline::new(&node, recovered, log.clone(), transport.clone());
+            let sharding = Sharding::new(node.clone(), transport);
+            let assemble = |recovered| sharding.assemble(recovered, log.clone());
+            let data = Vec::from_iter(data.into_iter().filter_map(assemble));
             let limits = &node.config.limits;
             let reopener = LogReopener {
                 disk: node.disk.clone(),
