@@ -81,7 +81,10 @@ impl ObservedState {
             Event::Sent { message } => replica.observe_term(message),
             Event::Received { message } => {
                 replica.log.append_received(message);
-                replica.observe_term(message);
+                // A leader may ignore a request for its vote, as it does a forged one. Otherwise its reply ends the leadership.
+                if !matches!(message.body, Body::Vote { .. }) {
+                    replica.observe_term(message);
+                }
             }
             Event::Acknowledged { at } => {
                 let last = self.acknowledged.entry(shard).or_default();
