@@ -1,6 +1,6 @@
 //! The durable log of one replica, as its events report it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use sisyphus::{
     raft::{Body, Entry, HardState, Message},
@@ -18,9 +18,9 @@ pub(super) struct DurableLog {
     /// The last entry in the latest snapshot that the state machine holds durably. The log may still have to be
     /// reset to it, at the latest at a restart.
     installed: Index,
-    /// Entries from a newer leader whose terms are older than those of the entries at the same indices. They
-    /// may be durable. Usually there are none.
-    offered: BTreeSet<(Index, Term)>,
+    /// The entries of earlier terms that it has received and lacks, each with the term of their leader. They may be durable.
+    /// Usually there are none.
+    offered: BTreeMap<(Index, Term), Term>,
 }
 
 impl DurableLog {
@@ -61,7 +61,7 @@ impl DurableLog {
         self.put(entries);
         let terms = &self.terms;
         self.offered
-            .retain(|(index, term)| terms.get(index) != Some(term));
+            .retain(|(index, term), _| terms.get(index) != Some(term));
     }
 
     /// Records the entries of a received append. After the last common entry they replace those of this log,
@@ -70,14 +70,11 @@ impl DurableLog {
         let Body::Append { entries, .. } = &message.body else {
             return;
         };
-        let last = self.terms.last_key_value().map_or(0, |(index, _)| *index);
-        if entries.first().is_none_or(|first| first.at.index > last) {
-            return;
-        }
+        // The entries that they replace need not be durable yet.
         for LogPosition { index, term } in entries.iter().map(|entry| entry.at) {
-            let ours = self.terms.get(&index);
-            if ours.is_some_and(|ours| *ours > term && *ours < message.term) {
-                self.offered.insert((index, term));
+            if term < message.term && self.term(index) != Some(term) {
+                let leader = self.offered.entry((index, term)).or_default();
+                *leader = message.term.max(*leader);
             }
         }
     }
@@ -130,7 +127,7 @@ impl DurableLog {
             match later.term(*index) {
                 Some(found) if found == *term => {}
                 // From here on the log follows another leader.
-                Some(found) if found > *term || self.offered.contains(&(*index, found)) => {
+                Some(found) if found > *term || self.offered.get(&(*index, found)) > Some(term) => {
                     return None;
                 }
                 _ => {

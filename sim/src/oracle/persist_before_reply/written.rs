@@ -9,7 +9,7 @@
 //!
 //! A node reports neither an entry that it proposes nor a batch before it is durable. So the content of an entry is unknown,
 //! and not checked, if the node led its term and has neither persisted nor sent it. The first start of a node is not checked
-//! either: its disk may come from a backup.
+//! either, because its disk may come from a backup. Nor is the first state of a shard, which comes from a split.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -164,7 +164,9 @@ impl WrittenLogs {
         base: LogPosition,
         entries: &[Entry],
     ) -> Result<(), String> {
-        let Some(replica) = self.replicas.get(&node) else {
+        let is_founded = base.index == 1 && entries.is_empty() && hard_state.term == base.term;
+        let is_first_state = is_founded && hard_state.vote.is_none();
+        let Some(replica) = self.replicas.get(&node).filter(|_| !is_first_state) else {
             return Ok(());
         };
         let is_possible = match hard_state.vote {
