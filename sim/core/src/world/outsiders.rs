@@ -118,7 +118,10 @@ impl Outsiders {
         // A removed node may never have learned the directories of the others.
         let is_member = world.is_present(to) && world.progress(to).applied > 0;
         world.server(to).filter(|_| is_member)?;
-        let receiver = world.with_node(to, |state| state.directory.clone())?;
+        let receiver = world.with_node(to, |state| {
+            let is_port_open = state.peer_service.is_some();
+            state.directory.clone().filter(|_| is_port_open)
+        })?;
         let is_unwritten = world.ask_oracles(|oracles| oracles.revision_applied()) <= 1;
         let seems_wiped = is_unwritten && world.node_ids() == [to];
         world.with_node(to, |state| state.seemed_wiped |= seems_wiped);
