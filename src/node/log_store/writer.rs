@@ -29,7 +29,7 @@ use parking_lot::Mutex;
 use crate::{
     config::Limits,
     env::{
-        rare,
+        PAGE_BYTES, rare,
         task::{Receiver, oneshot, select},
     },
     machine::{Reader, SHARDS_MAX, since},
@@ -90,7 +90,7 @@ pub(crate) enum WriterJob {
 pub(crate) struct PinReport {
     /// The last entry of the replica that does so; 0 if there is none.
     pub index: AtomicU64,
-    /// The size of the commands that all replicas have written until then, in bytes.
+    /// The size of the commands that all replicas have written until then, and of their proofs, in bytes.
     pub written_bytes: AtomicU64,
 }
 
@@ -113,7 +113,7 @@ pub(crate) struct Writer {
     replicas: BTreeMap<ShardId, WriterLink>,
     /// The number of full segments that are not old.
     recent_segments: u64,
-    /// The size of all new commands so far, in bytes.
+    /// The size of all new commands and proofs so far, in bytes.
     written_bytes: u64,
     /// The time from which on the durable end is recorded after a batch.
     record_us: u64,
@@ -224,6 +224,8 @@ impl Writer {
 
     /// Commits a proof for all batches, as soon as there is space for it.
     async fn prove(&mut self) -> Result<(), LogStoreError> {
+        // It reaches into the next block. With few and small writes, proofs take nearly all of the log.
+        self.written_bytes += PAGE_BYTES;
         if let Err(error) = self.store.prove().await {
             // The new segment of an opening is a proof as well.
             self.reopener.reopen(&mut self.store, error, 0, 0).await?;
