@@ -17,6 +17,8 @@ const REPLICAS_MIN: usize = 3;
 #[derive(Debug, Default)]
 pub(super) struct ShardMembers {
     memberships: BTreeMap<ShardId, Membership>,
+    /// The number of voters of the system group, without its standbys.
+    system_voters: usize,
 }
 
 impl ShardMembers {
@@ -31,16 +33,14 @@ impl ShardMembers {
         let departed = Vec::from_iter(known.electors().filter(|node| !electors.contains(node)));
         known.clone_from(&membership);
         if shard == SHARD {
+            self.system_voters = execution.membership.voters.len();
             check_system_voters(&execution.membership)?;
             return departed
                 .into_iter()
                 .try_for_each(|node| self.check_departure(node));
         }
-        // One member may be leaving, and its replicas go first.
-        let staying = self
-            .memberships
-            .get(&SHARD)
-            .map_or(0, |it| it.voters.len().saturating_sub(1));
+        // One member may be leaving, and its replicas go first. The standbys may all be down.
+        let staying = self.system_voters.saturating_sub(1);
         match voters.len() >= count.min(staying).min(REPLICAS_MIN) {
             true => Ok(()),
             false => {

@@ -262,12 +262,13 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Returns true if no node can join a shard, and it has the usual number of replicas beside members that are down and leaving.
-    /// It must not wait for a successor then: of two such members, each would be the successor of the other.
+    /// Returns true if no node can join a shard, and beside members that are down and leaving it has the usual number of replicas, or
+    /// one on each member that is up. It must not wait for a successor then: of two such members, each would be the successor of
+    /// the other.
     fn can_only_shrink(&self, at: usize, kept: &BTreeSet<NodeId>) -> bool {
         let is_gone = |id| self.placement.leaving.contains(id) && !self.health.active.contains(id);
         self.available.is_subset(kept)
-            && kept.len() >= REPLICA_COUNTS[0].into()
+            && (kept.len() >= REPLICA_COUNTS[0].into() || *kept == self.health.active)
             && self.places[at].nodes.difference(kept).all(is_gone)
     }
 

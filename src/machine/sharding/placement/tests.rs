@@ -120,6 +120,18 @@ fn two_members_that_are_down_do_not_wait_for_each_other_to_leave() {
 }
 
 #[test]
+fn a_member_that_is_down_leaves_a_shard_to_the_two_that_are_up() {
+    let mut placement = split(1, &[""; 4]);
+    placement.shards[0].place.nodes = ids([1, 2, 4]);
+    placement.shards[0].place.leader = NodeId(1);
+    placement.change(&PlacementChange::Leave(ids([4])), 1);
+    settle_without(&mut placement, &[3, 4]);
+    assert_eq!(placement.shards[0].place.nodes, ids([1, 2]));
+    settle(&mut placement);
+    assert_eq!(placement.shards[0].place.nodes, ids([1, 2, 3]));
+}
+
+#[test]
 fn a_replaced_node_stays_until_its_successor_has_started() {
     let (mut placement, aim) = (split(4, &[""; 3]), Aim::Replace(NodeId(1)));
     placement.membership.learners.insert(NodeId(4), aim);
