@@ -70,13 +70,22 @@ impl DurableLog {
         let Body::Append { entries, .. } = &message.body else {
             return;
         };
-        // The entries that they replace need not be durable yet.
+        self.offer(entries, message.term);
+    }
+
+    /// Records entries from the log of the leader of a term. Those that they replace need not be durable yet.
+    fn offer(&mut self, entries: &[Entry], leader_term: Term) {
         for LogPosition { index, term } in entries.iter().map(|entry| entry.at) {
-            if term < message.term && self.term(index) != Some(term) {
-                let leader = self.offered.entry((index, term)).or_default();
-                *leader = message.term.max(*leader);
+            if term < leader_term && self.term(index) != Some(term) {
+                let known = self.offered.entry((index, term)).or_default();
+                *known = leader_term.max(*known);
             }
         }
+    }
+
+    /// Records entries of a more recent log that the replica has fetched. They replace those of any term.
+    pub fn fetched(&mut self, entries: &[Entry]) {
+        self.offer(entries, Term::MAX);
     }
 
     fn put(&mut self, entries: &[Entry]) {

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sisyphus::{
     node::Event,
-    raft::{Body, HardState, Message},
+    raft::{Body, Entry, HardState, Message},
     types::{Index, NodeId, ShardId, Term},
 };
 
@@ -128,6 +128,12 @@ impl Monotonicity {
             "in {shard}, {node} takes its log for complete at index {last}, but had applied {applied}"
         );
         Err(Violation::new("MONO", what))
+    }
+
+    /// Records entries that `node` has fetched, and may give to its log.
+    pub fn fetched(&mut self, node: NodeId, shard: ShardId, entries: &[Entry]) {
+        let replica = self.replicas.entry((shard, node)).or_default();
+        replica.log.fetched(entries);
     }
 
     /// Allows `node`, whose drive was damaged, to lose log entries. Its terms and votes still bind it.

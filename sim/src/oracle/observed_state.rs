@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sisyphus::{
     node::Event,
-    raft::{Body, Membership, Message},
+    raft::{Body, Entry, Membership, Message},
     types::{Index, LogPosition, NodeId, ShardId, Term},
 };
 
@@ -96,6 +96,12 @@ impl ObservedState {
             }
             Event::Applied { .. } | Event::ChunkSent { .. } => {}
         }
+    }
+
+    /// Records entries that `node` has fetched, and may give to its log.
+    pub fn fetched(&mut self, node: NodeId, shard: ShardId, entries: &[Entry]) {
+        let replica = self.replicas.entry((shard, node)).or_default();
+        replica.log.fetched(entries);
     }
 
     /// Records that the log of `node` may end earlier at its next start, because its drive was damaged.

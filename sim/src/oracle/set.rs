@@ -210,6 +210,8 @@ impl Oracles for OracleSet {
 
     fn fetched(&mut self, node: NodeId, shard: ShardId, entries: &[Entry]) {
         self.persist_before_reply.fetched(node, shard, entries);
+        self.monotonicity.fetched(node, shard, entries);
+        self.state.fetched(node, shard, entries);
     }
 
     fn replica_removed(&mut self, node: NodeId, shard: ShardId) -> OracleResult {
