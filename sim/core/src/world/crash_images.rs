@@ -19,7 +19,7 @@ use sisyphus::{
     wal::{WalError, intact_records},
 };
 
-use super::inspections::Inspector;
+use super::{inspections::Inspector, processes::Falsification};
 use crate::{
     disk::Drive,
     oracle::{RecoveryCheck, Violation},
@@ -62,8 +62,12 @@ impl Inspector {
         if !is_determined {
             return;
         }
-        // A restored drive has contents that no event has reported before the first start.
-        if world.plan.cluster > 0 && world.progress(node).starts == 0 {
+        // A restored drive or a copy has contents that no event has reported, and that its first start completes.
+        let is_restored = world.plan.cluster > 0 && world.progress(node).starts == 0;
+        let is_copy = world.with_node(node, |state| {
+            matches!(state.falsified, Some(Falsification::Rollback(_)))
+        });
+        if is_restored || is_copy && world.server(node).is_none() {
             return;
         }
         let shards = world.shards_on(node);
