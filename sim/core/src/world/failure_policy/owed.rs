@@ -106,12 +106,18 @@ impl World {
 
     /// Records what the cluster does not owe any more, after a fault has impaired a node.
     pub(in crate::world) fn weigh_loss(&self, copies: Copies) {
-        let lacks_core = !self.has_core_beside(&self.never_started());
+        self.weigh_core();
+        // A leader may be removing a voter because it has just heard from the impaired node.
+        (self.nemesis).weigh_core_at(self.now_us() + self.plan.election_ms() * 1_000);
         let mut shortfalls = self.shortfalls(&BTreeSet::new(), copies);
         shortfalls.retain(|it| it.committed > 0);
-        let mut monitor = self.monitor.lock();
-        monitor.has_lost_core |= lacks_core;
-        monitor.shortfalls.extend(shortfalls);
+        self.monitor.lock().shortfalls.extend(shortfalls);
+    }
+
+    /// Records whether some group has no majority beside the impaired nodes.
+    pub(in crate::world) fn weigh_core(&self) {
+        let lacks_core = !self.has_core_beside(&self.never_started());
+        self.monitor.lock().has_lost_core |= lacks_core;
     }
 
     /// Returns true if faults have taken the majority of some group, and it has none again.

@@ -102,6 +102,8 @@ enum Task {
     Strike(usize, NodeId),
     /// A node may need the only copy of some writes.
     WatchHolders,
+    /// The voters that a loss has left are counted again.
+    WeighCore,
     /// A process ended because of a drive that is repaired already.
     RepairDrive(NodeId),
     /// The data of a node is unusable or lost.
@@ -176,6 +178,11 @@ impl Nemesis {
         self.schedule(Task::RecoverImages, now_us);
     }
 
+    /// Has the voters that a loss has left counted again at this time.
+    pub(super) fn weigh_core_at(&self, due_us: u64) {
+        self.schedule(Task::WeighCore, due_us);
+    }
+
     fn take_images(&self) -> Vec<CrashImage> {
         std::mem::take(&mut self.state.lock().images)
     }
@@ -233,6 +240,7 @@ impl Nemesis {
             Task::Begin(fault) => self.begin_operation(fault),
             Task::Strike(fault, node) => self.strike(fault, node),
             Task::WatchHolders => self.watch_holders(),
+            Task::WeighCore => world.weigh_core(),
             Task::RepairDrive(node) => self.repair_drive(node),
             Task::RecoverImages => {
                 for image in self.take_images() {
