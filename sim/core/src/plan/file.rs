@@ -4,7 +4,11 @@ use std::path::Path;
 
 use serde::de::DeserializeOwned;
 
-use sisyphus::{config::Limits, machine::SHARDS_MAX, raft::PRIORITY_MAX};
+use sisyphus::{
+    config::{ConfigError, Limits},
+    machine::{REPLICA_COUNTS, SHARDS_MAX},
+    raft::PRIORITY_MAX,
+};
 
 use super::{
     CLIENTS_MAX, ClientRole, Fault, FaultKind, NODES_MAX, OPERATIONS_PER_CLUSTER, PODS_MAX, Plan,
@@ -27,15 +31,44 @@ const IDLE_HOURS_MAX: u64 = 1_000;
 /// The directories that a node may lose; the empty path stands for its disk.
 const DIRECTORIES: [&str; 3] = ["", "log", "shard-0"];
 
-/// A size that the values of Redis clients stay below, in bytes.
-const REDIS_VALUE_BYTES: usize = 1 << 10;
+/// The most images of a crash.
+const IMAGES_MAX: u64 = 100;
 
-/// The end of the error about limits without heartbeats.
-const HEARTBEATS: &str = "heartbeat_ticks` must be at least 1, and below `election_ticks`";
+/// The weights of the workload's operations, and the largest one.
+const WEIGHTS: [&str; 9] = [
+    "puts",
+    "gets",
+    "deletes",
+    "swaps",
+    "scans",
+    "appends",
+    "rotations",
+    "transfers",
+    "bundles",
+];
+const WEIGHT_MAX: u64 = 1_000_000;
 
-/// Returns true if a leader with these limits sends a heartbeat within each election timeout.
-fn has_heartbeats(limits: &Limits) -> bool {
-    (1..limits.election_ticks).contains(&limits.heartbeat_ticks)
+/// Sizes that the valid keys and values of the clients in `api` stay below, in bytes. Those of Redis clients are longer.
+pub(super) const API_KEY_BYTES: usize = 24;
+pub(super) const REDIS_KEY_BYTES: usize = 48;
+const API_VALUE_BYTES: usize = 1 << 10;
+
+/// Checks limits as the server does. Errors: the field, by its path from `limits` on, and its defect.
+fn check_limits(limits: &Limits) -> Result<(), String> {
+    // Saved plans have smaller messages than a deployment may set.
+    let limits = Limits {
+        append_bytes_max: limits.append_bytes_max.max(1 << 10),
+        ..limits.clone()
+    };
+    limits.check().map_err(|error| {
+        let ConfigError {
+            field,
+            value,
+            problem,
+            remedy,
+        } = error;
+        format!("{field}` is {value}, which {problem}: {remedy}")
+    })
 }
 
 /// Returns the text of the plan at `path`, which may be a pipe. Errors: the path, and the defect.
@@ -116,6 +149,7 @@ impl Plan {
         if self.api.roles.len() > ROLES_MAX {
             return Err(format!("`api` must have at most {ROLES_MAX} roles"));
         }
+        check_ranges(&self.workload, &WEIGHTS.map(|name| (name, 0..=WEIGHT_MAX)))?;
         self.workload.check()?;
         let (slots, phase) = (1..=self.nodes + SPARES, 0..=PHASE_MS_MAX);
         check_ranges(
@@ -139,6 +173,7 @@ impl Plan {
                 ("liveness_ms", phase),
                 ("operations", 0..=OPERATIONS_PER_CLUSTER),
                 ("keys", 0..=KEYS_MAX),
+                ("images", 0..=IMAGES_MAX),
                 ("keep", 1..=u32::MAX.into()),
                 ("every_ms", 1..=PHASE_MS_MAX),
             ],
@@ -164,11 +199,18 @@ impl Plan {
     fn check_combinations(&self) -> Result<(), String> {
         let has_pods = self.deployment.chart().is_some();
         let has_administrator = self.api.roles.contains(&ClientRole::Administrator);
-        let defect = if !has_heartbeats(&self.limits) {
-            format!("`limits.{HEARTBEATS}")
-        } else if self.has_redis() && self.limits.value_bytes_max < REDIS_VALUE_BYTES {
+        let key_bytes = if self.has_redis() {
+            REDIS_KEY_BYTES
+        } else {
+            API_KEY_BYTES
+        };
+        let has_room = self.limits.key_bytes_max >= key_bytes
+            && self.limits.value_bytes_max >= API_VALUE_BYTES;
+        let defect = if let Err(defect) = check_limits(&self.limits) {
+            format!("`{defect}")
+        } else if !self.api.roles.is_empty() && !has_room {
             format!(
-                "the role `redis` needs a `limits.value_bytes_max` of at least {REDIS_VALUE_BYTES}"
+                "`api.roles` need a `limits.key_bytes_max` of at least {key_bytes}, and a `limits.value_bytes_max` of {API_VALUE_BYTES}"
             )
         } else if has_administrator && !self.users && self.script.is_none() {
             // A script may end before its administrator has required them.
@@ -212,8 +254,15 @@ impl Plan {
                     "when` is after the fault phase: use a fault that lasts, and `never` ends"
                         .to_owned()
                 }
-                (_, FaultKind::Reconfigure { limits, .. }) if !has_heartbeats(limits) => {
-                    format!("what.limits.{HEARTBEATS}")
+                (_, FaultKind::Reconfigure { limits, .. })
+                    if let Err(defect) = check_limits(limits) =>
+                {
+                    format!("what.{defect}")
+                }
+                (_, FaultKind::Replicas { count })
+                    if !REPLICA_COUNTS.map(u32::from).contains(count) =>
+                {
+                    format!("what.count` is {count}: it must be one of {REPLICA_COUNTS:?}")
                 }
                 (_, FaultKind::Wipe { directory, .. }) if !DIRECTORIES.contains(&&**directory) => {
                     format!("what.directory` is {directory:?}: it must be one of {DIRECTORIES:?}")

@@ -5,7 +5,10 @@ use sisyphus::{rng::Rng, types::NodeId};
 use super::Feature;
 use crate::{
     draw::log_uniform,
-    plan::{ApiWorkload, ClientRole, Fault, FaultKind, FaultTarget, Plan, Trigger, Until},
+    plan::{
+        ApiWorkload, ClientRole, Fault, FaultKind, FaultTarget, Plan, Trigger, Until,
+        file::{API_KEY_BYTES, REDIS_KEY_BYTES},
+    },
 };
 
 /// The share of runs with such clients.
@@ -19,9 +22,6 @@ const REDIS: f64 = 0.35;
 
 /// The share of those with an alarm around a transition, among the ones that have one.
 const ALARM: f64 = 0.15;
-
-/// A limit that the keys of Redis clients stay below, in bytes.
-const REDIS_KEY_BYTES: usize = 48;
 
 /// The share of those, among the ones without faults, in which a founder does not start.
 const ABSENT_FOUNDER: f64 = 0.2;
@@ -52,7 +52,7 @@ pub(super) fn add_clients(plan: &mut Plan, rng: &mut Rng) {
         token_ttl_s: *rng.pick(&[1, 2, 300, 300]),
     };
     plan.workload.think_ms_max *= 3;
-    plan.limits.key_bytes_max = rng.between(24, 100) as usize;
+    plan.limits.key_bytes_max = rng.between(API_KEY_BYTES as u64, 100) as usize;
     plan.limits.value_bytes_max = rng.between(1_500, 3_000) as usize;
 }
 
