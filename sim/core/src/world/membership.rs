@@ -3,7 +3,7 @@
 //! A lost machine is gone for good, whatever its node had promised. Through any server that answers, the
 //! operator requests a new member in its place (Raft's thesis §4.3), starts it on an empty disk under the id
 //! that the leader chose, and is done when it votes. Clients find the new node in the slot of the old one.
-//! There is one change at a time. A second machine that is lost meanwhile waits for its turn.
+//! There is one change at a time. A second machine that is lost meanwhile waits for its turn, unless a removal needs it to go first.
 //!
 //! Half of the machines whose nodes were removed stay on or are switched on once more. Those nodes must stop by
 //! themselves.
@@ -218,12 +218,15 @@ impl MemberOperator {
     }
 
     /// Repeats the removal of `node` until it is done. A machine that is lost meanwhile is replaced first, as the refusals advise:
-    /// the replicas of `node` may have no other place to go.
-    async fn insist_on_removal(&self, node: NodeId) {
+    /// the replicas or the vote of `node` may have no other place to go. Of two lost ones, a standby goes before a voter.
+    pub(super) async fn insist_on_removal(&self, node: NodeId) {
         let world = &self.world.get();
+        let is_lost = |id| world.with_node(id, |it| it.unusable);
+        let is_standby = |id| world.group(SHARD, |group| group.membership.is_standby(id));
+        let goes_first = |other| !is_lost(node) || is_standby(other) && !is_standby(node);
         let is_other_lost = || {
             let mut others = world.node_ids().into_iter().filter(|other| *other != node);
-            others.any(|other| world.with_node(other, |it| it.unusable))
+            others.any(|other| is_lost(other) && goes_first(other))
         };
         let order = AdminCommand::Remove(node);
         loop {

@@ -60,7 +60,7 @@ impl MemberOperator {
     ) -> Option<(NodeId, LaunchSpec)> {
         let world = &self.world.get();
         self.start_member_wrongly(old).await;
-        self.insist_on(&AdminCommand::Remove(old)).await;
+        self.insist_on_removal(old).await;
         let name = world.with_node(old, |state| state.launch.name.clone());
         self.add_by_url(name).await
     }
