@@ -11,19 +11,27 @@ const WRITTEN_MAX: usize = 128;
 /// The most ranges that are examined for one batch.
 const EXAMINED_MAX: usize = 2_048;
 
+/// The most transactions of a batch that touch what an earlier one may write. Each may waste its reservation.
+const TENTATIVE_MAX: usize = 16;
+
 /// The keys and leases that a transaction may touch.
 #[derive(Debug, Default)]
 pub struct Footprint {
     /// The ranges, each with true if it may be written.
     ranges: Vec<(KeyRange, bool)>,
     leases: Vec<i64>,
+    has_compares: bool,
 }
 
-/// Transactions of which none touches what an earlier one may write. Each has the same result before the batch as at its turn.
+/// Transactions that are reserved together. One that touches what an earlier one may write is *tentative*: it can be decided only if
+/// that one writes nothing. Of many that compare the same key, all but one do.
 #[derive(Default)]
 pub struct TxnBatch {
-    written: Vec<KeyRange>,
+    /// The ranges that may be written, each with true if that depends on a compare.
+    written: Vec<(KeyRange, bool)>,
     examined: usize,
+    tentative: usize,
+    has_refused: bool,
 }
 
 /// The use of a range.
@@ -67,7 +75,10 @@ fn visit(txn: &Txn, each: &mut impl FnMut(&Bytes, &RangeEnd, RangeUse)) {
 impl Footprint {
     /// Returns the footprint of a transaction.
     pub fn of(txn: &Txn) -> Footprint {
-        let mut footprint = Footprint::default();
+        let mut footprint = Footprint {
+            has_compares: !txn.compares.is_empty(),
+            ..Footprint::default()
+        };
         visit(txn, &mut |start, end, used| {
             let (start, end) = (start.clone(), end.clone());
             let is_written = matches!(used, RangeUse::Write(_));
@@ -102,7 +113,13 @@ impl Footprint {
         shards_of(self.writes(), map)
     }
 
-    fn writes(&self) -> impl Iterator<Item = &KeyRange> {
+    /// Returns true if a key of this range is read or written.
+    pub(super) fn touches(&self, other: &KeyRange) -> bool {
+        let meets = |a: &KeyRange, b: &KeyRange| a.contains(&b.start) || b.contains(&a.start);
+        self.ranges.iter().any(|(keys, _)| meets(keys, other))
+    }
+
+    pub(super) fn writes(&self) -> impl Iterator<Item = &KeyRange> {
         let written = self.ranges.iter().filter(|(_, is_written)| *is_written);
         written.map(|(keys, _)| keys)
     }
@@ -122,12 +139,20 @@ impl TxnBatch {
     /// Adds a transaction at the end. False if it has to wait for a later batch.
     pub fn add(&mut self, txn: &Footprint) -> bool {
         self.examined += txn.ranges.len().max(1);
-        let meets = |a: &KeyRange, b: &KeyRange| a.contains(&b.start) || b.contains(&a.start);
-        let mut touched = txn.ranges.iter();
-        if touched.any(|(keys, _)| self.written.iter().any(|written| meets(keys, written))) {
-            return false;
+        let tentative_max = rare::bound("the tentative transactions", TENTATIVE_MAX, 1);
+        // A tentative one may return to the head of the queue, so none must have passed another.
+        let has_room = self.tentative < tentative_max && !self.has_refused;
+        let mut is_tentative = false;
+        for (_, is_conditional) in self.written.iter().filter(|(keys, _)| txn.touches(keys)) {
+            if !(has_room && *is_conditional) {
+                self.has_refused = true;
+                return false;
+            }
+            is_tentative = true;
         }
-        self.written.extend(txn.writes().cloned());
+        self.tentative += usize::from(is_tentative);
+        let writes = txn.writes().map(|keys| (keys.clone(), txn.has_compares));
+        self.written.extend(writes);
         true
     }
 }

@@ -38,8 +38,8 @@
 //!
 //! * A split copies instead of linking files. With links, each new shard would have to hide foreign slots, and read all inherited
 //!   files to drop them. The copy reads them once, and needs their size again on disk.
-//! * The transactions of a batch do not touch what earlier ones in it may write (`footprint`). So they need no common overlay,
-//!   and each has a decision of its own, which a repeated request can void without affecting the others.
+//! * A transaction that touches what an earlier one of its batch has written waits for the next batch (`footprint`). So they need no
+//!   common overlay, and each has a decision of its own, which a repeated request can void without affecting the others.
 //! * Watches see one merged stream per node, so that an event is still matched once. A shard that does not advance therefore
 //!   delays all watches for an election timeout. Then those of single keys go on (`watch/ahead`).
 //! * A backup is the state of the system group with the merged keys, and its log has the merged changes (`archive`). So it can be

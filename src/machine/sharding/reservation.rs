@@ -9,7 +9,7 @@ use super::{
     decision::DecisionBuilder, single_slot,
 };
 use crate::{
-    Bounds, Command, CommandTag, MachineError, Outcome, Reader, Refusal, Request, Txn,
+    Bounds, Command, CommandTag, KeyRange, MachineError, Outcome, Reader, Refusal, Request, Txn,
     auth::check_txn,
     bounds::copied_bytes_max,
     command::is_txn,
@@ -50,6 +50,8 @@ pub struct ReservedBatch {
     now_ms: Option<u64>,
     /// The last revision that was assigned to each shard, by id from 1.
     last: Vec<Revision>,
+    /// The ranges that the decisions so far may have changed.
+    changed: Vec<KeyRange>,
 }
 
 impl ClientTxn {
@@ -121,6 +123,7 @@ impl ReservedBatch {
             leases: state.leases.select(leases),
             now_ms,
             last: shards.map(|shard| order.last(shard)).collect(),
+            changed: Vec::new(),
         }
     }
 
@@ -154,12 +157,18 @@ impl ReservedBatch {
         }
     }
 
-    /// Evaluates the transaction at a place of the batch, whose shards are gathered. Returns its decision; `None` if a shard has
-    /// been compacted, replaced or split meanwhile.
+    /// Returns true if a transaction needs a later batch, because a decision of this one changes what it touches.
+    pub fn is_outdated_for(&self, request: &ClientTxn) -> bool {
+        let footprint = &request.footprint;
+        self.changed.iter().any(|keys| footprint.touches(keys))
+    }
+
+    /// Evaluates the transaction at a place of the batch, whose shards are gathered and which is not outdated for it. Returns its
+    /// decision; `None` if a shard has been compacted, replaced or split meanwhile.
     ///
     /// A decision that is too large is replaced by a refusal. That releases the shards, and its session records it.
     pub async fn decide(
-        &self,
+        &mut self,
         system: &Reader,
         place: usize,
         request: &ClientTxn,
@@ -189,7 +198,11 @@ impl ReservedBatch {
         if parts.content_bytes > request.bytes + copied_bytes_max() {
             return too_large(copied_bytes_max());
         }
-        let decision = request.decision(revision, parts.finish().await, &Ok(planned.reply));
+        let writes = parts.finish().await;
+        if writes != Decision::default() {
+            self.changed.extend(request.footprint.writes().cloned());
+        }
+        let decision = request.decision(revision, writes, &Ok(planned.reply));
         if decision.len() > decision_bytes_max() {
             return too_large(decision_bytes_max());
         }

@@ -133,6 +133,7 @@ pub const PROBES: &[&str] = &[
     "a query was repeated to another replica",
     "a repeated transaction over several slots was answered from its session",
     "a reservation was aborted",
+    "a tentative transaction was deferred",
     "a shard answered a request from its session",
     "a shard closed abandoned revisions",
     "a shard got no revisions",

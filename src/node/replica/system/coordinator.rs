@@ -1,7 +1,8 @@
 //! Transactions over several slots, on the leader of the system group.
 //!
 //! One batch at a time is reserved, evaluated on this node's replicas of the data shards, and decided. The shards that it may
-//! write wait meanwhile. A transaction that is not decided has had no effect, so its caller is told to send it again.
+//! write wait meanwhile. A transaction that is not decided has had no effect, so its caller is told to send it again, or it waits for the
+//! next batch if an earlier one has changed its keys.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -23,7 +24,8 @@ use crate::{
         },
     },
     machine::{
-        ClientTxn, MachineError, Reader, ShardCommand, ShardOrder, ShardSet, SlotMap, TxnBatch,
+        ClientTxn, MachineError, Reader, ReservedBatch, ShardCommand, ShardOrder, ShardSet,
+        SlotMap, TxnBatch,
     },
     node::{
         replica::{
@@ -82,14 +84,22 @@ struct BatchInProgress {
 /// The result of an evaluation.
 #[derive(Default)]
 struct BatchDecisions {
-    /// The encoded decisions of the first transactions.
-    commands: Vec<Bytes>,
+    /// The results for the first transactions.
+    verdicts: Vec<Verdict>,
     /// The reason why the others have none.
     reason: Reason,
     /// A shard that has not reached the batch in time, with the revision that it lacks.
     stuck: Option<(ShardId, Revision)>,
     /// The failure of a shard's engine.
     error: Option<MachineError>,
+}
+
+/// The result for one transaction.
+enum Verdict {
+    /// Its encoded decision.
+    Decided(Bytes),
+    /// It needs a later batch.
+    Deferred(Box<ClientTxn>),
 }
 
 impl Coordinator {
@@ -270,7 +280,7 @@ impl Coordinator {
                     outcome: Ok(reply), ..
                 }) => {
                     let base = reply.revision - txns.len() as Revision;
-                    (decisions.evaluate(&reader, (base, &map), &txns, patience)).await
+                    (decisions.evaluate(&reader, (base, &map), txns, patience)).await
                 }
                 Ok(LeaderResult::NotDone(reason)) => reason,
                 _ => "the leader changed".into(),
@@ -313,17 +323,22 @@ impl Coordinator {
                 },
             );
         }
-        let mut commands = decisions.commands.into_iter();
+        let mut verdicts = decisions.verdicts.into_iter();
+        let mut deferred = 0;
         for waiter in batch.waiters {
-            match commands
-                .next()
-                .map(|command| proposer.propose(group, command))
-            {
-                Some(RequestStep::Proposed(at)) => {
-                    proposer.pending.insert(at, waiter);
-                    self.unchecked = Some(at.index);
+            match verdicts.next() {
+                Some(Verdict::Decided(command)) => match proposer.propose(group, command) {
+                    RequestStep::Proposed(at) => {
+                        proposer.pending.insert(at, waiter);
+                        self.unchecked = Some(at.index);
+                    }
+                    _ => group.refuse(waiter, "the leader is busy"),
+                },
+                Some(Verdict::Deferred(txn)) => {
+                    self.waiting_bytes += txn.memory_bytes();
+                    self.waiting.insert(deferred, (*txn, waiter));
+                    deferred += 1;
                 }
-                Some(_) => group.refuse(waiter, "the leader is busy"),
                 None => group.refuse(waiter, decisions.reason.clone()),
             }
         }
@@ -336,7 +351,7 @@ impl BatchDecisions {
         &mut self,
         reader: &Reader,
         (base, map): (Revision, &SlotMap),
-        txns: &[ClientTxn],
+        txns: Vec<ClientTxn>,
         patience: Duration,
     ) -> Reason {
         let aborted = "the transaction was aborted".into();
@@ -353,34 +368,29 @@ impl BatchDecisions {
             let is_behind = |it: &ShardId| {
                 !reader.is_remote(*it) && reader.shard_revision(*it) < batch.need(*it)
             };
-            self.stuck = touched
-                .iter()
-                .find(is_behind)
-                .map(|it| (it, batch.need(it)));
-            return self
-                .stuck
-                .map_or(aborted, |(shard, _)| Reason::ShardUnavailable(shard));
+            let stuck = touched.iter().find(is_behind);
+            return stuck.map_or(aborted, |shard| self.give_up(&batch, shard));
         }
         let remote = touched.iter().filter(|it| reader.is_remote(*it)).collect();
+        if let Err(shard) = unless_stuck(reader, remote, patience, batch.fetch(&txns)).await {
+            return self.give_up(&batch, shard);
+        }
         let mut bytes = 0;
-        for (place, txn) in txns.iter().enumerate() {
-            let decided = async {
-                if place == 0 {
-                    batch.fetch(txns).await;
-                }
-                batch.decide(reader, place, txn).await
-            };
+        for (place, txn) in txns.into_iter().enumerate() {
+            if batch.is_outdated_for(&txn) {
+                rare::probe("a tentative transaction was deferred");
+                self.verdicts.push(Verdict::Deferred(Box::new(txn)));
+                continue;
+            }
+            let decided = batch.decide(reader, place, &txn);
             let decided = match unless_stuck(reader, remote, patience, decided).await {
                 Ok(decided) => decided,
-                Err(shard) => {
-                    self.stuck = Some((shard, batch.need(shard)));
-                    return Reason::ShardUnavailable(shard);
-                }
+                Err(shard) => return self.give_up(&batch, shard),
             };
             match decided {
                 Ok(Some(command)) if bytes < DECISION_BYTES => {
                     bytes += command.len();
-                    self.commands.push(command);
+                    self.verdicts.push(Verdict::Decided(command));
                 }
                 Ok(_) => break,
                 Err(error) => {
@@ -393,6 +403,12 @@ impl BatchDecisions {
             }
         }
         aborted
+    }
+
+    /// Records a shard that has not reached the batch in time, and returns that as a reason.
+    fn give_up(&mut self, batch: &ReservedBatch, shard: ShardId) -> Reason {
+        self.stuck = Some((shard, batch.need(shard)));
+        Reason::ShardUnavailable(shard)
     }
 }
 
