@@ -222,6 +222,7 @@ impl DataDuties {
             is_unheard: group.findings.is_cut_off.load(Relaxed),
             is_stalled: board.read().is_stalled,
             waited_ticks: self.sequencer.waits_since_us().map_or(0, ticks_since),
+            lagged_ticks: self.sequencer.lags_since_us().map_or(0, ticks_since),
             has_timed_out: self.sequencer.take_timeout(),
         }
     }

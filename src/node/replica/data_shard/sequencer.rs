@@ -9,7 +9,13 @@
 //! * Nothing is proposed from an undecided reservation on.
 //! * A replica of an earlier epoch proposes nothing once its node knows of the later one.
 
-use std::{collections::VecDeque, future::pending, pin::Pin, sync::Arc, time::Duration};
+use std::{
+    collections::VecDeque,
+    future::pending,
+    pin::Pin,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use bytes::Bytes;
 
@@ -34,6 +40,9 @@ use crate::{
 
 /// The most requests that wait for a revision or for their turn.
 const REQUESTS_MAX: usize = 16_384;
+
+/// The time in which a node that is no slower than the system group's leader applies an allocation, as a multiple of that leader's.
+const LAG_FACTOR: u64 = 8;
 
 /// The requests of a data shard between their arrival and their proposal.
 pub(in crate::replica) struct Sequencer {
@@ -72,6 +81,8 @@ type AllocationResult = Result<Option<(Index, Revision)>, Elapsed>;
 struct Allocation {
     /// The time of its request, in microseconds.
     began_us: u64,
+    /// The time at which the leader of the system group has answered, in microseconds.
+    answered_us: Arc<OnceLock<u64>>,
     writes: Vec<QueuedWrite>,
     /// A revision below all that it will get.
     above: Revision,
@@ -110,6 +121,13 @@ impl Sequencer {
     /// Returns the time at which the allocation in progress was requested, in microseconds.
     pub fn waits_since_us(&self) -> Option<u64> {
         self.allocation.as_ref().map(|it| it.began_us)
+    }
+
+    /// Returns the time from which on the allocation in progress waits only because this node is slower than others, in microseconds.
+    pub fn lags_since_us(&self) -> Option<u64> {
+        let allocation = self.allocation.as_ref()?;
+        let answered_us = *allocation.answered_us.get()?;
+        Some(answered_us + LAG_FACTOR * answered_us.saturating_sub(allocation.began_us))
     }
 
     /// Returns true, once, after an allocation has got no result in time.
@@ -210,11 +228,14 @@ impl Sequencer {
         };
         let (system, (request, result)) = (self.system.clone(), system_request(group, &command));
         let above = system.reader.with_order(ShardOrder::revision).unwrap_or(0);
+        let answered_us = Arc::new(OnceLock::new());
+        let (clock, answer) = (group.clock.clone(), answered_us.clone());
         let committed = async move {
             system.requests.send(request).await.ok()?;
             let Ok(LeaderResult::Applied { at, outcome }) = result.await else {
                 return None;
             };
+            answer.get_or_init(|| clock.now_us());
             // From there on this node knows the directives before the allocation.
             let last = outcome.ok()?.revision;
             (system.reader.reached(last).await).then_some((at.index, last))
@@ -222,6 +243,7 @@ impl Sequencer {
         let patience = Duration::from_millis(group.limits.tick_ms) * patience_ticks;
         self.allocation = Some(Allocation {
             began_us: group.now_us(),
+            answered_us,
             writes,
             above,
             request: Box::pin(timeout(patience, committed)),

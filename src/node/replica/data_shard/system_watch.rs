@@ -6,6 +6,8 @@
 //! * The *patience*, for which a stall of the system group or a request for revisions may last. It grows to twice the length of a delay
 //!   that has ended, also on a follower.
 //! * The *tenure*, for which a leader keeps the shard in any case. It grows each time that it gives the shard up.
+//!
+//! A node that applies the system group's entries much later than their leader gets no patience: others are known to do better.
 
 use crate::node::replica::backoff::Backoff;
 
@@ -23,6 +25,8 @@ pub(super) struct SystemSigns {
     pub is_stalled: bool,
     /// The number of ticks for which the present request for revisions has waited.
     pub waited_ticks: u32,
+    /// Those of them for which it has waited only because this node is slower than the leader.
+    pub lagged_ticks: u32,
     /// True if such a request has just got no result in time.
     pub has_timed_out: bool,
 }
@@ -67,7 +71,8 @@ impl SystemWatch {
         };
 
         let lacks_leader = signs.leaderless_ticks > least || signs.is_unheard;
-        let is_cut_off = lacks_leader || signs.has_timed_out || self.stalled_ticks >= patience;
+        let is_behind = signs.lagged_ticks > least || self.stalled_ticks >= patience;
+        let is_cut_off = lacks_leader || signs.has_timed_out || is_behind;
         let is_calm = !is_cut_off && !signs.is_stalled && signs.leaderless_ticks == 0;
         self.tenure.tick(is_calm, least);
         is_cut_off && led_ticks >= self.tenure.ticks(least)
