@@ -87,7 +87,7 @@ impl Departures {
         }
         if !(is_applied && are_leaving && have_left) {
             return Some(
-                "the replicas of the member are still moving, which needs the other members and a majority of each shard: see `sicli shard list`, start or remove the members that are down, and repeat the request",
+                "the replicas of the member are still moving, which needs the other members and a majority of each shard: see `sicli shard list`, follow the remedies of `sicli cluster health`, and repeat the request",
             );
         }
         awaits_standby(group.raft.membership(), &placement, active).then_some(
