@@ -30,7 +30,7 @@ use crate::oracle::durable_log::DurableLog;
 #[derive(Clone, Debug, Default)]
 pub(super) struct WrittenLogs {
     replicas: BTreeMap<NodeId, WrittenLog>,
-    /// The highest term of any event.
+    /// The highest term of any event, or that a fetch may have begun.
     term_max: Term,
     /// The entries that any replica persisted, with the last membership up to them. `None` if no entry has changed it.
     positions: BTreeMap<LogPosition, Option<Arc<Membership>>>,
@@ -105,8 +105,9 @@ impl WrittenLogs {
         Ok(())
     }
 
-    /// Records entries that `node` has fetched from another replica.
+    /// Records entries that `node` has fetched from another replica. If they overwrite its own, it enters the next term.
     pub fn fetched(&mut self, node: NodeId, entries: &[Entry]) {
+        self.term_max += 1;
         self.of(node).add_pending(entries);
     }
 
