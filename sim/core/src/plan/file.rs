@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 
 use sisyphus::{
     config::{ConfigError, Limits},
-    machine::{REPLICA_COUNTS, SHARDS_MAX},
+    machine::{REPLICA_COUNTS, SHARDS_MAX, SYSTEM_VOTER_COUNTS},
     raft::PRIORITY_MAX,
 };
 
@@ -48,10 +48,10 @@ const WEIGHTS: [&str; 9] = [
 ];
 const WEIGHT_MAX: u64 = 1_000_000;
 
-/// Sizes that the valid keys and values of the clients in `api` stay below, in bytes. Those of Redis clients are longer.
+/// Sizes that the valid keys and values of clients stay below, in bytes. The keys of Redis clients are longer.
 pub(super) const API_KEY_BYTES: usize = 24;
 pub(super) const REDIS_KEY_BYTES: usize = 48;
-const API_VALUE_BYTES: usize = 1 << 10;
+const VALUE_BYTES: u64 = 1 << 10;
 
 /// Checks limits as the server does. Errors: the field, by its path from `limits` on, and its defect.
 fn check_limits(limits: &Limits) -> Result<(), String> {
@@ -149,6 +149,7 @@ impl Plan {
         if self.api.roles.len() > ROLES_MAX {
             return Err(format!("`api` must have at most {ROLES_MAX} roles"));
         }
+        check_limits(&self.limits).map_err(|defect| format!("`{defect}"))?;
         check_ranges(&self.workload, &WEIGHTS.map(|name| (name, 0..=WEIGHT_MAX)))?;
         self.workload.check()?;
         let (slots, phase) = (1..=self.nodes + SPARES, 0..=PHASE_MS_MAX);
@@ -168,7 +169,6 @@ impl Plan {
                 ("ordinal", 0..=PODS_MAX as u64 - 1),
                 ("writes", 0..=ROT_WRITES_MAX),
                 ("cut_starts", 0..=ROT_WRITES_MAX),
-                ("tick_ms", 1..=PHASE_MS_MAX),
                 ("safety_ms", phase.clone()),
                 ("liveness_ms", phase),
                 ("operations", 0..=OPERATIONS_PER_CLUSTER),
@@ -204,13 +204,12 @@ impl Plan {
         } else {
             API_KEY_BYTES
         };
-        let has_room = self.limits.key_bytes_max >= key_bytes
-            && self.limits.value_bytes_max >= API_VALUE_BYTES;
-        let defect = if let Err(defect) = check_limits(&self.limits) {
-            format!("`{defect}")
-        } else if !self.api.roles.is_empty() && !has_room {
+        let value_bytes = self.workload.value_bytes_max.max(VALUE_BYTES);
+        let defect = if self.limits.key_bytes_max < key_bytes {
+            format!("the clients need a `limits.key_bytes_max` of at least {key_bytes}")
+        } else if (self.limits.value_bytes_max as u64) < value_bytes {
             format!(
-                "`api.roles` need a `limits.key_bytes_max` of at least {key_bytes}, and a `limits.value_bytes_max` of {API_VALUE_BYTES}"
+                "`limits.value_bytes_max` must be at least {VALUE_BYTES}, and at least `workload.value_bytes_max`"
             )
         } else if has_administrator && !self.users && self.script.is_none() {
             // A script may end before its administrator has required them.
@@ -263,6 +262,13 @@ impl Plan {
                     if !REPLICA_COUNTS.map(u32::from).contains(count) =>
                 {
                     format!("what.count` is {count}: it must be one of {REPLICA_COUNTS:?}")
+                }
+                (_, FaultKind::SystemVoters { count: count @ 1.. })
+                    if !SYSTEM_VOTER_COUNTS.map(u32::from).contains(count) =>
+                {
+                    format!(
+                        "what.count` is {count}: it must be one of {SYSTEM_VOTER_COUNTS:?}, or 0 for all"
+                    )
                 }
                 (_, FaultKind::Wipe { directory, .. }) if !DIRECTORIES.contains(&&**directory) => {
                     format!("what.directory` is {directory:?}: it must be one of {DIRECTORIES:?}")
