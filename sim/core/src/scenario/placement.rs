@@ -77,8 +77,11 @@ impl Judge {
             let may_be_pinned = !world.shards.are_moves_undone();
             let is_even = |it: Distribution| it.is_complete() && it.is_even(may_be_pinned);
             let what = "the replicas and leaders are not spread evenly";
-            self.await_shards(what, || self.distribution().is_some_and(is_even))
-                .await?;
+            let is_reached =
+                || !world.is_changing_members() && self.distribution().is_some_and(is_even);
+            // A leader doubles its pause after each handover that did not last, so it may wait as long as the run has taken.
+            let deadline = world.deadline() + world.now_us();
+            world.await_owed(deadline, what, is_reached).await?;
         }
         Ok(())
     }
