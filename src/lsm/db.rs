@@ -189,6 +189,12 @@ impl Db {
             .await
     }
 
+    /// True if compactions wait for space. That is no error, but [`Self::settle`] waits with them, and [`Self::freeze`] sooner or later.
+    #[doc(hidden)]
+    pub async fn lacks_room(&self) -> bool {
+        self.state.lacks_room().await
+    }
+
     /// Waits until there is nothing to flush and nothing to compact.
     pub async fn settle(&self) -> Result<()> {
         self.state

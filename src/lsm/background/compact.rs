@@ -37,8 +37,7 @@ pub(super) async fn run(db: Arc<DbState>) {
         let gc_watermark = db.versions.gc_watermark();
         db.files.remove_obsolete().await;
         sample_tables(&db).await;
-        let space = db.files.disk().space().await;
-        let room_bytes = space.map_or(u64::MAX, |space| space.free_bytes);
+        let room_bytes = db.room_bytes().await;
         match CompactionJob::begin(&db, room_bytes) {
             Some(job) => match perform(&db, Arc::new(job)).await {
                 Ok(()) => attempts.succeed(),

@@ -152,17 +152,36 @@ impl DbState {
     /// True if a super-version leaves nothing to compact, even with the effort of a nearly full disk if `reclaims` is
     /// true.
     pub(crate) fn is_settled(&self, current: &SuperVersion, reclaims: bool) -> bool {
+        !self.can_compact(current, reclaims, u64::MAX)
+    }
+
+    /// True if no compaction runs, and all that are due need more space than the disk has.
+    pub(crate) async fn lacks_room(&self) -> bool {
+        let room_bytes = self.room_bytes().await;
+        let current = self.versions.load();
+        self.work.claims.lock().is_empty()
+            && !self.is_settled(&current, false)
+            && !self.can_compact(&current, false, room_bytes)
+    }
+
+    /// The free space on the disk in bytes; the largest number if that is unknown.
+    pub(super) async fn room_bytes(&self) -> u64 {
+        let space = self.files.disk().space().await;
+        space.map_or(u64::MAX, |space| space.free_bytes)
+    }
+
+    fn can_compact(&self, current: &SuperVersion, reclaims: bool, room_bytes: u64) -> bool {
         let situation = Situation {
             shape: current.version.shape(),
             options: self.files.options(),
             gc_watermark: self.versions.gc_watermark(),
             compacted: self.work.compacted(),
             running: &[],
-            room_bytes: u64::MAX,
+            room_bytes,
             reclaims,
             purgeable: self.filters.purgeable(),
         };
-        pick(&situation).is_none()
+        pick(&situation).is_some()
     }
 
     /// Raises the GC watermark, and wakes compactions if that gives them work.

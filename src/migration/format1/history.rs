@@ -179,13 +179,16 @@ async fn unless_failing<T>(db: &Db, work: impl Future<Output = Result<T>>) -> Re
         loop {
             Clock::system().sleep(ERROR_POLL).await;
             if let Some(error) = db.error() {
-                return error;
+                return unwritable(error);
+            }
+            if db.lacks_room().await {
+                return unwritable("the disk has no space to compact the new tables");
             }
         }
     };
     select! {
         biased;
         done = Box::pin(work) => done,
-        error = failure => Err(unwritable(error)),
+        error = failure => Err(error),
     }
 }
