@@ -85,7 +85,7 @@ struct BatchInProgress {
 #[derive(Default)]
 struct BatchDecisions {
     /// The results for the first transactions.
-    verdicts: Vec<Verdict>,
+    verdicts: Vec<TxnDecision>,
     /// The reason why the others have none.
     reason: Reason,
     /// A shard that has not reached the batch in time, with the revision that it lacks.
@@ -95,7 +95,7 @@ struct BatchDecisions {
 }
 
 /// The result for one transaction.
-enum Verdict {
+enum TxnDecision {
     /// Its encoded decision.
     Decided(Bytes),
     /// It needs a later batch.
@@ -327,14 +327,14 @@ impl Coordinator {
         let mut deferred = 0;
         for waiter in batch.waiters {
             match verdicts.next() {
-                Some(Verdict::Decided(command)) => match proposer.propose(group, command) {
+                Some(TxnDecision::Decided(command)) => match proposer.propose(group, command) {
                     RequestStep::Proposed(at) => {
                         proposer.pending.insert(at, waiter);
                         self.unchecked = Some(at.index);
                     }
                     _ => group.refuse(waiter, "the leader is busy"),
                 },
-                Some(Verdict::Deferred(txn)) => {
+                Some(TxnDecision::Deferred(txn)) => {
                     self.waiting_bytes += txn.memory_bytes();
                     self.waiting.insert(deferred, (*txn, waiter));
                     deferred += 1;
@@ -379,7 +379,7 @@ impl BatchDecisions {
         for (place, txn) in txns.into_iter().enumerate() {
             if batch.is_outdated_for(&txn) {
                 rare::probe("a tentative transaction was deferred");
-                self.verdicts.push(Verdict::Deferred(Box::new(txn)));
+                self.verdicts.push(TxnDecision::Deferred(Box::new(txn)));
                 continue;
             }
             let decided = batch.decide(reader, place, &txn);
@@ -390,7 +390,7 @@ impl BatchDecisions {
             match decided {
                 Ok(Some(command)) if bytes < DECISION_BYTES => {
                     bytes += command.len();
-                    self.verdicts.push(Verdict::Decided(command));
+                    self.verdicts.push(TxnDecision::Decided(command));
                 }
                 Ok(_) => break,
                 Err(error) => {
