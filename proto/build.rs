@@ -9,13 +9,14 @@
 use std::path::PathBuf;
 
 /// Every .proto file with a message or service of its own, relative to `proto/`.
-const FILES: [&str; 9] = [
+const FILES: [&str; 10] = [
     "etcd/auth.proto",
     "etcd/kv.proto",
     "etcd/rpc.proto",
     "etcd/lock.proto",
     "etcd/election.proto",
     "discovery.proto",
+    "mirror.proto",
     "peer.proto",
     "repair.proto",
     "shards.proto",

@@ -60,6 +60,16 @@ pub mod sisyphuspb {
     tonic::include_proto!("sisyphuspb");
 }
 
+/// The commands for a mirror.
+#[allow(
+    missing_docs,
+    clippy::all,
+    reason = "generated from proto/mirror.proto"
+)]
+pub mod mirror {
+    tonic::include_proto!("sisyphus.mirror");
+}
+
 /// The messages between nodes.
 #[allow(missing_docs, clippy::all, reason = "generated from proto/peer.proto")]
 pub mod peer {

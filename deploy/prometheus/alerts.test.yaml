@@ -260,6 +260,18 @@ tests:
           - { labels: 'ALERTS{alertname="SisyphusHealthFinding", alertstate="firing", severity="warning", job="one-full", kind="no-space"}', value: 1 }
           - { labels: 'ALERTS{alertname="SisyphusHealthFinding", alertstate="firing", severity="warning", job="unsaved", kind="backup-failed"}', value: 1 }
 
+  - name: A mirror has stopped, and the source of another one is fenced.
+    interval: 1m
+    input_series:
+      - { series: 'sisyphus_health_findings{job="mirror", instance="1", kind="mirror-stopped", level="critical"}', values: 1x10 }
+      - { series: 'sisyphus_health_findings{job="source", instance="1", kind="fenced", level="critical"}', values: 1x10 }
+    promql_expr_test:
+      - eval_time: 2m
+        expr: ALERTS{alertstate="firing"}
+        exp_samples:
+          - { labels: 'ALERTS{alertname="SisyphusMirrorBehind", alertstate="firing", severity="critical", job="mirror", kind="mirror-stopped"}', value: 1 }
+          - { labels: 'ALERTS{alertname="SisyphusWritesFailing", alertstate="firing", severity="critical", job="source", kind="fenced"}', value: 1 }
+
   - name: Backups have stopped, and another cluster has never taken one.
     interval: 1m
     input_series:

@@ -87,6 +87,9 @@ const TABLE: &[(&str, Need)] = &[
     ("Repair/RecoverShard", Need::Root),
     ("Repair/RebuildAfter", Need::Root),
     ("Repair/SystemVoters", Need::Root),
+    ("Mirror/Verify", Need::Root),
+    ("Mirror/Promote", Need::Root),
+    ("Mirror/CancelPromotion", Need::Root),
     ("Auth/Authenticate", Need::Nothing),
     ("Auth/AuthStatus", Need::Root),
     // Users read only themselves and their own roles.

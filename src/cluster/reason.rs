@@ -16,6 +16,15 @@ pub enum Reason {
     /// A value, or a whole write, exceeds its limit.
     #[error("{0}")]
     ValueLimit(String),
+    /// The cluster is a mirror, and does not serve the request.
+    #[error("{0}")]
+    ReadOnly(String),
+    /// The promotion of a mirror has fenced the cluster.
+    #[error("this cluster is fenced, because its mirror takes over: use that one")]
+    Fenced,
+    /// The source of a mirror has answered with this gRPC code and message, which clients receive unchanged.
+    #[error("{1}")]
+    OfSource(i32, String),
     /// The leader postpones a removal until the remaining voters have answered its poll.
     #[error("too few of the remaining voters have answered the leader: see `sicli cluster status`")]
     UnansweredPoll,

@@ -19,7 +19,7 @@ use crate::{
         Expiry, KeyRange, KeyValue, KeysAtRevision, QueryError, Reader, Refusal, Request, Txn,
         expiry_of, since,
     },
-    node::{Contender, RequestError},
+    node::Contender,
     types::{Revision, ShardId},
 };
 
@@ -109,7 +109,7 @@ impl Gateway {
         context: &RequestContext,
         is_counted: impl Fn(&[u8]) -> bool,
     ) -> GatewayResult<(Revision, u64)> {
-        let reader = self.linearizable_reader(context).await?;
+        let reader = self.reader_for(Consistency::Linearizable, context).await?;
         if reader.has_deadlines() {
             self.await_log_time(context).await?;
         }
@@ -156,17 +156,6 @@ impl Gateway {
         Ok(())
     }
 
-    async fn reader_for(
-        &self,
-        consistency: Consistency,
-        context: &RequestContext,
-    ) -> Result<Reader, RequestError> {
-        match consistency {
-            Consistency::Linearizable => self.linearizable_reader(context).await,
-            Consistency::Stale(least) => self.stale_reader(least, context).await,
-        }
-    }
-
     async fn read_stored(
         &self,
         keys: &[(Bytes, bool)],
@@ -205,6 +194,10 @@ impl Gateway {
 
     /// Commits such transactions, all at once. Errors: one of them may not have been applied, which has no effect for the caller.
     pub async fn expire(&self, overdue: Vec<Txn>, context: &RequestContext) -> GatewayResult {
+        if self.host.mirror().source.is_some() {
+            // The source deletes them.
+            return Ok(());
+        }
         let context = context.of_cluster();
         let commit = |txn| self.execute(Request::Txn(txn), &context);
         match try_join_all(overdue.into_iter().map(commit)).await {
@@ -232,6 +225,9 @@ impl Gateway {
         request: Request,
         context: &RequestContext,
     ) -> GatewayResult<bool> {
+        if self.host.mirror().source.is_some() {
+            Box::pin(self.mirror().check_takes_effects(context)).await?;
+        }
         if let Request::Txn(txn) | Request::Sequence(txn) = &request {
             validate::txn(txn, &self.limits)?;
             self.traffic.count_txn(txn);
@@ -269,7 +265,7 @@ impl Gateway {
         since: Revision,
         context: &RequestContext,
     ) -> GatewayResult<bool> {
-        let reader = self.linearizable_reader(context).await?;
+        let reader = self.reader_for(Consistency::Linearizable, context).await?;
         let (keys, last) = (KeyRange::single(key.clone()), reader.revision());
         let search = async {
             reader.resolves(last).await;

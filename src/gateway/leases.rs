@@ -2,7 +2,7 @@
 
 use std::{pin::pin, sync::atomic::Ordering};
 
-use super::{Gateway, RequestContext, SHARD, WriteReply, read::LATE_LEADER};
+use super::{Consistency, Gateway, RequestContext, SHARD, WriteReply, read::LATE_LEADER};
 use crate::{
     GatewayError, GatewayResult,
     env::task::timeout,
@@ -130,7 +130,7 @@ impl Gateway {
         access: Access,
         context: &RequestContext,
     ) -> GatewayResult<Vec<bytes::Bytes>> {
-        let reader = &self.linearizable_reader(context).await?;
+        let reader = &self.reader_for(Consistency::Linearizable, context).await?;
         let bytes_max = self.limits.message_bytes_max.max(REPLY_BYTES_MAX);
         let bytes_of = |keys: &Vec<bytes::Bytes>| {
             size_of_val(&keys[..]) + keys.iter().map(|key| key.len()).sum::<usize>()
@@ -168,6 +168,11 @@ impl Gateway {
         context: &RequestContext,
     ) -> GatewayResult<LeaseResult> {
         loop {
+            if self.host.mirror().is_read_only()
+                && let Some(result) = Box::pin(self.mirror().divert_lease(request, context)).await?
+            {
+                return Ok(result);
+            }
             let asked = self.host.lease(SHARD, request, self.expiry_us(context));
             let reason = match timeout(self.remaining(context), asked).await {
                 Ok(Ok(LeaseResult::Retry(reason))) => reason,

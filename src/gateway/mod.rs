@@ -32,6 +32,7 @@
 //! * `large_writes`, `write_replies`: limit the writes in progress that are large, or return much.
 //! * `shards`: the routes of writes and the waits of reads in a cluster with several shards.
 //! * `split`: the requests that begin and cancel a split.
+//! * `mirror`: the requests of a cluster that follows another, or is fenced.
 
 mod activity;
 mod admin;
@@ -51,6 +52,7 @@ mod leader;
 mod leases;
 mod local_state;
 mod log_time;
+mod mirror;
 mod placement;
 mod prefixes;
 mod queue;
@@ -92,6 +94,7 @@ pub use self::{
     backup::with_snapshot_remedy,
     ceilings::Ceiling,
     error::{GatewayError, GatewayResult},
+    mirror::{MirrorGateway, SourceAccess, SourceContact},
     placement::PlacementCommand,
     prefixes::{PrefixSize, PrefixSizes, PrefixTraffic},
     recovery::ShardRecovery,
@@ -156,6 +159,8 @@ pub struct Gateway {
     /// The evidence for the health report.
     failures: Arc<FailedWrites>,
     trends: Arc<Mutex<Trends>>,
+    /// The way to the source, in case the cluster is a mirror.
+    source: Option<Arc<dyn SourceAccess>>,
     /// The time of its creation, in microseconds.
     started_us: u64,
 }
@@ -183,6 +188,7 @@ impl Gateway {
             traffic: Arc::new(TrafficSample::new(clock.clone())),
             failures: Arc::default(),
             trends: Arc::default(),
+            source: None,
             started_us: clock.now_us(),
             clock,
             limits,

@@ -94,6 +94,7 @@ impl Gateway {
                 }
             },
         };
+        (self.mirror().admit_read(&reader, consistency, context)).await?;
         let ready_us = self.clock.now_us();
         let (reader, query) = (&reader, &query);
         let read = || async move {
@@ -139,6 +140,11 @@ impl Gateway {
         let Some(reader) = self.reader_unless_stalled(context).await? else {
             return self.execute(Request::Txn(txn), context).await;
         };
+        // An empty transaction shows only the revision, which the mirror of a fenced cluster needs.
+        if txn != Txn::default() || !reader.mirror().is_fenced() {
+            let linearizable = Consistency::Linearizable;
+            (self.mirror().admit_read(&reader, linearizable, context)).await?;
+        }
         let (reader, txn) = (&reader, &txn);
         let read = || async move {
             let needs = |map: &_| Footprint::of(txn).touched(map);
@@ -238,6 +244,20 @@ impl Gateway {
             }
             Err(error) => Err(error),
         }
+    }
+
+    /// Returns a reader of keys for the caller. In a mirror, a linearizable one also sees the writes that the source has acknowledged.
+    pub(super) async fn reader_for(
+        &self,
+        consistency: Consistency,
+        context: &RequestContext,
+    ) -> GatewayResult<Reader> {
+        let reader = match consistency {
+            Consistency::Linearizable => self.linearizable_reader(context).await?,
+            Consistency::Stale(least) => self.stale_reader(least, context).await?,
+        };
+        (self.mirror().admit_read(&reader, consistency, context)).await?;
+        Ok(reader)
     }
 
     /// Returns a reader for the caller that sees every write acknowledged before this call.

@@ -147,8 +147,18 @@ impl Gateway {
         version: u32,
         context: &RequestContext,
     ) -> GatewayResult<Option<Reply>> {
+        self.try_encoded(command.encode(), version, context).await
+    }
+
+    /// Tries once to commit an encoded command of the cluster itself, with the result of [`Self::try_command`].
+    pub(super) async fn try_encoded(
+        &self,
+        command: Bytes,
+        version: u32,
+        context: &RequestContext,
+    ) -> GatewayResult<Option<Reply>> {
         let result = match self.host.cluster_version(SHARD) >= version {
-            true => self.attempt(SHARD, command.encode(), context).await?,
+            true => self.attempt(SHARD, command, context).await?,
             false => LeaderResult::NotDone(
                 "not all members support this yet: start and upgrade them first".into(),
             ),

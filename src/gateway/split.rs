@@ -139,6 +139,10 @@ impl Gateway {
     async fn shard_counts(&self, context: &RequestContext) -> GatewayResult<ShardCounts> {
         let reader = self.linearizable_reader(context).await?;
         self.check_root(context)?;
+        if reader.mirror().source.is_some() {
+            let reason = "a mirror has one shard: split it after `sicli mirror promote`";
+            return Err(GatewayError::Invalid(Reason::ReadOnly(reason.to_owned())));
+        }
         Ok(ShardCounts {
             // First: a split that ends meanwhile must show as running or as complete.
             next: self.host.sharding().splitting_into(),

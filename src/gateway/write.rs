@@ -131,6 +131,12 @@ impl Gateway {
         // The reason why an earlier attempt may have had an effect.
         let mut doubt = None;
         loop {
+            if self.host.mirror().bars(&command).is_some() {
+                let diverted = Box::pin(self.mirror().divert(&command, context)).await;
+                if let Some(written) = diverted.map_err(|it| with_doubt(it, doubt.clone()))? {
+                    return Ok(written);
+                }
+            }
             attempts += 1;
             let shard = self.shard_of(slot);
             let error = match self.attempt(shard, command.clone(), context).await {
@@ -214,6 +220,9 @@ impl Gateway {
 fn with_doubt(error: GatewayError, doubt: Option<Reason>) -> GatewayError {
     match (error, doubt) {
         (GatewayError::Unavailable(_) | GatewayError::NoSpace, Some(reason)) => {
+            GatewayError::Unknown(reason)
+        }
+        (GatewayError::Invalid(Reason::ReadOnly(_) | Reason::Fenced), Some(reason)) => {
             GatewayError::Unknown(reason)
         }
         (error, _) => error,

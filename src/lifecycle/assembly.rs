@@ -3,8 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use super::{
-    Platform, backup_observer::BackupObserver, identity_watch::is_alone, log_archiver::LogArchiver,
-    scheduled_backups::ScheduledBackups, stateful_set::StatefulSet,
+    Mirror, Platform, backup_observer::BackupObserver, identity_watch::is_alone,
+    log_archiver::LogArchiver, scheduled_backups::ScheduledBackups, stateful_set::StatefulSet,
 };
 use crate::{
     backup::{BackupStore, ManifestCache},
@@ -43,6 +43,8 @@ pub struct AssembledNode {
     pub host: Node,
     /// The entrance for requests.
     pub gateway: Gateway,
+    /// Its part in a mirror.
+    pub mirror: Mirror,
     /// The directory of its peers.
     pub directory: Directory,
     /// Its data directory.

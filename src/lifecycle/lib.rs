@@ -18,4 +18,12 @@ use sisyphus_proto::generated as proto;
 use sisyphus_raft as raft;
 use sisyphus_tls as tls;
 
+mod rpc {
+    pub use sisyphus_wire::*;
+
+    pub mod etcd {
+        pub use sisyphus_proto::{fields::*, metadata::*};
+    }
+}
+
 pub use self::lifecycle::*;

@@ -12,6 +12,7 @@
 //! | `identity_watch` | stops a node whose place something else has |
 //! | `corruption_alarms` | raises the alarm `CORRUPT` |
 //! | `scheduled_backups`, `log_archiver` | regular backups, and the archive of the changes between them |
+//! | `mirror` | the following of another cluster, and the promotion |
 //! | [`stateful_set`] | scaling and rollouts in Kubernetes |
 //!
 //! Disks, peers, ports and Kubernetes come from the platform. A node calls the others through the client, which
@@ -26,6 +27,7 @@ mod identity_watch;
 mod join;
 mod log_archiver;
 mod membership_sync;
+mod mirror;
 mod own_entry;
 mod peer_url_source;
 mod platform;
@@ -46,6 +48,7 @@ pub use self::{
     etcd_directory::DirectoryAccess,
     join::REQUEST_TIMEOUT,
     membership_sync::{MembershipSync, cluster_view, is_stranded, load_members, node_config},
+    mirror::Mirror,
     platform::{Attachments, PeerPorts, Platform},
     start::{remove_other_members, start},
     start_error::StartError,

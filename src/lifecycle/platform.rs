@@ -9,6 +9,7 @@ use super::{
     settings::Settings,
 };
 use crate::{
+    client::ClientSecurity,
     cluster::Directory,
     env::{Clock, Transport},
     node::{FailureReason, Observer},
@@ -31,6 +32,11 @@ pub trait Platform: Send {
 
     /// Returns its means to ask them at their ports for peers.
     fn peer_ports(&self) -> Arc<dyn PeerPorts>;
+
+    /// Returns its certificates and its login for the source of a mirror; `None` if the platform has no way to another cluster.
+    fn source_security(&self) -> Option<ClientSecurity> {
+        None
+    }
 
     /// Connects the member that the node has turned out to be to the peers in `directory`.
     async fn connect(&mut self, local: &LocalMember, directory: &Directory) -> Attachments;

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use super::{
-    AssembledNode, Dialer, LocalMember, MembershipSync, PeerPorts, Platform, StartError, bootstrap,
-    cluster_view, etcd_directory::DirectoryOpening, load_members, node_config, settings::Settings,
+    AssembledNode, Dialer, LocalMember, MembershipSync, Mirror, PeerPorts, Platform, StartError,
+    bootstrap, cluster_view, etcd_directory::DirectoryOpening, load_members, mirror, node_config,
+    settings::Settings,
 };
 use crate::{
+    client::ClientSecurity,
     cluster::Directory,
     config::Config,
     env::{
@@ -32,11 +34,13 @@ pub async fn start(
         rng: dialer.rng.fork("opening"),
     };
     let disk = opening.open().await?;
+    let source_security = platform.source_security();
     let (config, local) = boxed(enter(
         settings,
         &disk,
         &dialer.fork("entry"),
         platform.peer_ports(),
+        source_security.clone().unwrap_or_default(),
     ))
     .await?;
 
@@ -76,10 +80,18 @@ pub async fn start(
     if let Some(most) = startup.max_txn_ops {
         gateway = gateway.with_operations_max(most.get());
     }
+    let mirror = Mirror::new(
+        host.clone(),
+        &mut gateway,
+        settings.mirror.addresses(),
+        source_security.clone().unwrap_or_default(),
+        dialer.clock.clone(),
+    );
 
     let mut node = AssembledNode {
         host,
         gateway,
+        mirror,
         directory,
         disk,
         cluster: config.cluster.clone(),
@@ -112,6 +124,9 @@ pub async fn start(
                 .split_from_size(shards, startup.split_at_bytes),
         );
     }
+    if source_security.is_some() {
+        node.tasks.spawn(node.mirror.clone().run());
+    }
     platform.serve(settings, &mut node).await;
     Ok(node)
 }
@@ -122,6 +137,7 @@ async fn enter(
     disk: &Arc<dyn Disk>,
     dialer: &Dialer,
     ports: Arc<dyn PeerPorts>,
+    source_security: ClientSecurity,
 ) -> Result<(Config, LocalMember), StartError> {
     let (mut config, startup) = (settings.config.clone(), &settings.startup);
     let unusable = |error| StartError::in_data_dir(&settings.config, error);
@@ -134,7 +150,18 @@ async fn enter(
         let forced = remove_other_members(&config, disk, &dialer.clock).await;
         forced.map_err(unusable)?;
     }
+    let source = settings.mirror.addresses();
     let local = match &startup.initial_cluster {
+        None if !source.is_empty() => {
+            boxed(mirror::enter(
+                &config,
+                disk,
+                dialer,
+                &source,
+                source_security,
+            ))
+            .await?
+        }
         None => bootstrap(&config, disk, dialer).await?,
         Some(initial) => {
             LocalMember::of_initial_cluster(&mut config, initial.is_existing, disk, dialer, &ports)

@@ -20,6 +20,7 @@
 //! | `auth` | users and roles |
 //! | `snapshot` | snapshots, restores and imports |
 //! | `sharding` | several machines with one order of revisions |
+//! | `mirror` | the revisions of another cluster, and fences |
 //!
 //! `state` and `storage` are folders of their own because all other parts use them. `bounds`, `version` and `error` belong to no
 //! single part.
@@ -47,6 +48,7 @@ mod command;
 mod error;
 mod kv;
 mod lease;
+mod mirror;
 mod read;
 mod sharding;
 mod snapshot;
@@ -98,6 +100,11 @@ pub use kv::sequence::{SEQUENCE_WRITES_MAX, sequence_writes_max};
 pub use lease::deadlines::{Expiry, ExportedLeases, expiry_of, exported_lease_id};
 pub use lease::leases::{GrantedLease, LeaseChange};
 #[doc(hidden)]
+pub use mirror::{
+    FenceId, FollowedRevisions, MirrorCommand, MirrorPhase, MirrorPromotion, MirrorSource,
+    MirrorState, PromotionBasis, RevisionChanges, RevisionEncoder, SourceKind,
+};
+#[doc(hidden)]
 pub use read::key_reads::KeysAtRevision;
 pub use read::reader::Reader;
 #[doc(hidden)]
@@ -122,6 +129,8 @@ pub use snapshot::restore::FoundedLogs;
 pub use snapshot::restore::{RestoredState, StateRestore};
 pub use snapshot::resume_point::ResumePoint;
 pub use snapshot::send::{SNAPSHOT_CHUNK_BYTES_MIN, Snapshot};
+#[doc(hidden)]
+pub use state::origin::first_revision;
 pub use state::session_limit::SESSIONS_MAX;
 pub use state::settings::ClusterSettings;
 #[doc(hidden)]

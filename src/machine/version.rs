@@ -92,6 +92,8 @@ pub mod since {
     pub const SPLIT_TERMS: u32 = 6;
     /// A replica tells the membership in its log to the recovery of its shard.
     pub const LOGGED_MEMBERS: u32 = 6;
+    /// A cluster can be the mirror of another, and can be fenced by a mirror of its own.
+    pub const MIRRORS: u32 = 6;
 }
 
 /// Returns the newest cluster version that these members permit.

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     config::{KEY_BYTES_MAX, VALUE_BYTES_MAX},
     env::{Disk, File, task::yield_now},
-    machine::{ChangeEvent, ExportedLeases, GrantedLease},
+    machine::{ChangeEvent, ExportedLeases, GrantedLease, ImportedUsers, MirrorSource},
     node::{DataDirImport, NodeConfig},
     types::Revision,
 };
@@ -31,6 +31,8 @@ pub(super) struct EtcdDatabase {
     bytes: u64,
     /// The oldest revision that can be read.
     compacted: Revision,
+    /// The etcd itself, if it still runs and the new cluster is to follow it.
+    pub source: Option<MirrorSource>,
 }
 
 /// The contents of a database whose records are valid.
@@ -67,7 +69,13 @@ impl EtcdDatabase {
             store,
             bytes,
             compacted,
+            source: None,
         })
+    }
+
+    /// Reads the users and roles.
+    pub async fn users(&self) -> Result<ImportedUsers, ImportError> {
+        users::users(&self.store).await
     }
 
     /// Checks all records. Writes nothing.
@@ -87,7 +95,7 @@ impl EtcdDatabase {
             compacted: self.compacted,
             versions: changes.count,
             leases: self.leases().await?.len() as u64,
-            users: users::users(&self.store).await?.users.len() as u64,
+            users: self.users().await?.users.len() as u64,
             digest: hash.finish(),
         })
     }
@@ -127,7 +135,12 @@ impl EtcdDatabase {
         }
         let mut import = DataDirImport::begin(config, disk, self.compacted).await?;
         let mut leases = self.leases().await?;
-        let deadlines = ExportedLeases::take_from(&mut leases);
+        let mut deadlines = ExportedLeases::default();
+        match &self.source {
+            // A mirror has the same leases as its source.
+            Some(source) => import.make_mirror(source.clone()),
+            None => deadlines = ExportedLeases::take_from(&mut leases),
+        }
         if !deadlines.is_empty() {
             import.enable_deadlines();
         }
@@ -145,7 +158,7 @@ impl EtcdDatabase {
         for (id, lease) in &leases {
             import.add_lease(*id, *lease)?;
         }
-        let found = users::users(&self.store).await?;
+        let found = self.users().await?;
         let summary = ImportSummary {
             compacted: self.compacted,
             leases: leases.len() as u64,

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     env::{Disk, File},
+    machine::{AuthStore, MirrorSource, Refusal},
     node::{NodeConfig, RestoredDataDir},
     types::Revision,
 };
@@ -71,4 +72,24 @@ pub async fn verify(file: Arc<dyn File>) -> Result<DatabaseSurvey, ImportError> 
     let snapshot = SnapshotFile::verify(file, false, &|_| ()).await?;
     let database = EtcdDatabase::open(snapshot.file, snapshot.database_bytes).await?;
     database.survey().await
+}
+
+/// Imports a snapshot that a running etcd has sent, as the first state of its mirror.
+pub async fn import_mirror(
+    file: Arc<dyn File>,
+    source: MirrorSource,
+    config: NodeConfig,
+    disk: Arc<dyn Disk>,
+) -> Result<ImportSummary, ImportError> {
+    let snapshot = SnapshotFile::verify(file, false, &|_| ()).await?;
+    let mut database = EtcdDatabase::open(snapshot.file, snapshot.database_bytes).await?;
+    database.source = Some(source);
+    (database.import(config, disk, &snapshot.digest, &|_| ())).await
+}
+
+/// Reads the users and roles in a snapshot file.
+pub async fn read_users(file: Arc<dyn File>) -> Result<AuthStore, ImportError> {
+    let snapshot = SnapshotFile::verify(file, false, &|_| ()).await?;
+    let database = EtcdDatabase::open(snapshot.file, snapshot.database_bytes).await?;
+    Ok(AuthStore::imported(database.users().await?).map_err(Refusal::Auth)?)
 }

@@ -72,8 +72,9 @@ pub use import::{ImportSource, ImportSummary, import};
 pub use self::{
     bbolt::has_magic as is_etcd_database,
     export::{
-        ExportError, ExportedPages, ScratchSpace, SortedExport, SortingExport, export_to_file,
+        ExportError, ExportedPages, ScratchFile, ScratchSpace, SortedExport, SortingExport,
+        export_to_file,
     },
-    import::{import_backup, verify},
+    import::{import_backup, import_mirror, read_users, verify},
     restored::{RestoredDirectory, RestoredError},
 };

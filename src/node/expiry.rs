@@ -40,8 +40,11 @@ pub(super) async fn expire_keys(node: Arc<NodeResources>, sharding: Arc<Sharding
     };
     loop {
         let (mut writes, mut is_behind) = (Tasks::default(), false);
-        let led = Vec::from_iter(sharding.replicas().into_iter().filter(|it| it.leads_keys()));
+        let mut led = Vec::from_iter(sharding.replicas().into_iter().filter(|it| it.leads_keys()));
         let system = sharding.system();
+        if system.reader.mirror().is_read_only() {
+            led.clear();
+        }
         let now_ms = system.log_time_ms();
         let keys_max = rare::bound("expiries", DELETIONS_MAX, 1);
         for replica in &led {

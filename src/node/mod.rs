@@ -124,7 +124,7 @@ pub use data_dir::{
     ADOPTION_MARK, CERTIFICATES_DIR, COMPLETE_RESET_DIR, EVENTS_FILES, RESET_DIR_PREFIX,
     SCRATCH_FILE,
     force_new_cluster::{ForceOptions, ForcedCluster, force_with, is_force_unfinished},
-    identity::write_identity,
+    identity::{is_confirmed, write_identity},
     is_own_name,
     marker::{MARKER_RECORD, MEMBER_DIR, MemberContents, has_lost_marker},
     own_files,

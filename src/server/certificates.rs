@@ -1,4 +1,4 @@
-//! The certificates of a node, the cluster secret, and the user who adds the node to a cluster.
+//! The certificates of a node, the cluster secret, and its logins to other nodes.
 
 use std::path::Path;
 
@@ -6,9 +6,12 @@ use crate::{
     client::{ClientSecurity, Login},
     config::{Config, ConfigError, TlsFiles},
     env::{Clock, machine_rng, read_file},
-    lifecycle::{Dialer, settings::SecurityOptions},
+    lifecycle::{
+        Dialer,
+        settings::{MirrorOptions, SecurityOptions},
+    },
     peers::{ClusterSecret, PeerSecurity},
-    tls::{TlsContext, load_port, set_member_hosts, verifies_members},
+    tls::{TlsContext, load_port, set_member_hosts, verifies_members, with_ca_name},
     types::Endpoint,
 };
 
@@ -62,7 +65,7 @@ impl Certificates {
                 .await?,
             },
             join_user: match &config.join_user_file {
-                Some(file) => Some(read_login(file).await?),
+                Some(file) => Some(read_login("join_user_file", file).await?),
                 None => None,
             },
         };
@@ -107,6 +110,22 @@ impl Certificates {
     }
 }
 
+/// Reads the certificates and the login for the source of a mirror. Errors: the first file that cannot be used.
+pub(super) async fn source_security(
+    options: &MirrorOptions,
+    clock: &Clock,
+) -> Result<ClientSecurity, ConfigError> {
+    let mut security = ClientSecurity::default();
+    if let Some(files) = options.tls_files() {
+        let tls = TlsContext::load("mirror", &files, Vec::new(), clock.clone()).await?;
+        security.tls = Some(with_ca_name(tls, "--mirror-cacert"));
+    }
+    if let Some(file) = &options.user_file {
+        security.login = Some(read_login("mirror.user_file", file).await?);
+    }
+    Ok(security)
+}
+
 /// Returns the hosts of the members in the configuration, which count until the node has a list of members.
 fn configured_hosts(config: &Config) -> Vec<String> {
     let members = config.members.iter().map(|member| &member.peer);
@@ -115,11 +134,11 @@ fn configured_hosts(config: &Config) -> Vec<String> {
     urls.map(|url| url.host().to_owned()).collect()
 }
 
-/// Reads a file with `NAME:PASSWORD`. White space around it is ignored.
-async fn read_login(file: &Path) -> Result<Login, ConfigError> {
+/// Reads the file that a field names, with `NAME:PASSWORD`. White space around it is ignored.
+async fn read_login(field: &str, file: &Path) -> Result<Login, ConfigError> {
     let unusable = |problem: String| {
         let remedy = "use a file that this user can read, with the text NAME:PASSWORD";
-        ConfigError::new("join_user_file", file.display(), &problem, remedy)
+        ConfigError::new(field, file.display(), &problem, remedy)
     };
     let bytes = read_file(file).await;
     let bytes = bytes.map_err(|error| unusable(format!("cannot be read: {error}")))?;

@@ -90,7 +90,7 @@ impl Ports<'_> {
         let long_requests = LongRequests::new(self.gateway.clone(), stopping.clone());
         let for_operators = sisyphus_admin::routes(
             frontend.clone(),
-            self.gateway.clone(),
+            (self.gateway.clone(), self.mirror.clone()),
             self.directory.clone(),
             (
                 self.maintenance(frontend.clone()),

@@ -11,7 +11,7 @@ use std::{
 use async_trait::async_trait;
 
 use super::{
-    certificates::Certificates,
+    certificates::{Certificates, source_security},
     connections::nodes_of_process,
     listen::{BoundAddresses, Listeners, NodeSockets},
     metrics::Metrics,
@@ -24,8 +24,9 @@ use super::{
 use crate::{
     api::auth::Tokens,
     backup::BackupStore,
+    client::ClientSecurity,
     cluster::Directory,
-    config::{BackupSchedule, Config, ConfigError},
+    config::{BackupSchedule, ConfigError},
     env::{
         Clock, Disk, DiskError, DiskResult, OsDisk, ReadOnlyDisk, memory_limit, run_blocking,
         task::watch,
@@ -33,8 +34,7 @@ use crate::{
     gateway::Gateway,
     lifecycle::{
         AssembledNode, Attachments, BackupTarget, Dialer, DirectoryAccess, LocalMember, PeerPorts,
-        Platform, StartError, StatefulSet,
-        settings::{SecurityOptions, Settings},
+        Platform, StartError, StatefulSet, settings::Settings,
     },
     machine,
     node::{Failure, FailureReason},
@@ -77,24 +77,24 @@ pub(super) struct NamedFiles {
     /// The place of scheduled backups, and their schedule.
     backups: Option<(BackupStore, BackupSchedule)>,
     certificates: Certificates,
+    /// The certificates and the login for the source of a mirror.
+    source: ClientSecurity,
     tokens: Tokens,
     stateful_set: Option<StatefulSet>,
 }
 
 impl NamedFiles {
     /// Reads the files, and changes none. Errors: the first one that cannot be used.
-    pub async fn load(
-        config: &Config,
-        security: &SecurityOptions,
-        clock: &Clock,
-    ) -> Result<NamedFiles, ConfigError> {
+    pub async fn load(settings: &Settings, clock: &Clock) -> Result<NamedFiles, ConfigError> {
+        let config = &settings.config;
         let backups = match config.backup.clone() {
             Some(schedule) => Some((open_backups(&schedule)?, schedule)),
             None => None,
         };
-        let certificates = Certificates::load(config, security, clock).await?;
+        let certificates = Certificates::load(config, &settings.security, clock).await?;
         Ok(NamedFiles {
             backups,
+            source: source_security(&settings.mirror, clock).await?,
             tokens: Tokens::load(&config.auth, clock).await?,
             stateful_set: pod_account::stateful_set(config, &certificates, clock).await?,
             certificates,
@@ -112,7 +112,7 @@ impl OsPlatform {
         let sockets = NodeSockets::bind(settings, bound, optional.clone()).await?;
         let clock = Clock::system();
         self_signed::generate(settings, &clock).await?;
-        let files = NamedFiles::load(&settings.config, &settings.security, &clock).await?;
+        let files = NamedFiles::load(settings, &clock).await?;
         let metrics = Arc::new(Metrics::new(clock.clone()));
         Ok(OsPlatform {
             data_dir: settings.config.data_dir.clone(),
@@ -174,6 +174,10 @@ impl Platform for OsPlatform {
         Arc::new(OtherPeers(self.files.certificates.peer.clone()))
     }
 
+    fn source_security(&self) -> Option<ClientSecurity> {
+        Some(self.files.source.clone())
+    }
+
     async fn connect(&mut self, _: &LocalMember, directory: &Directory) -> Attachments {
         let transport =
             PeerTransport::start(directory, &self.clock, self.files.certificates.peer.clone());
@@ -219,6 +223,7 @@ impl Platform for OsPlatform {
             settings,
             host: &node.host,
             gateway,
+            mirror: &node.mirror,
             directory: node.directory.clone(),
             metrics: metrics.clone(),
             traffic: self.traffic.clone(),

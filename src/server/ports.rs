@@ -32,7 +32,7 @@ use crate::{
         task::{JoinHandle, Tasks, spawn, timeout, watch},
     },
     gateway::{Gateway, admission::ClientAdmission},
-    lifecycle::settings::Settings,
+    lifecycle::{Mirror, settings::Settings},
     node::Node,
     peers::{PeerService, PeerTraffic},
 };
@@ -53,6 +53,7 @@ pub(super) struct Ports<'a> {
     pub settings: &'a Settings,
     pub host: &'a Node,
     pub gateway: &'a Gateway,
+    pub mirror: &'a Mirror,
     pub directory: Directory,
     pub metrics: Arc<Metrics>,
     pub traffic: PeerTraffic,

@@ -89,15 +89,15 @@ impl Server {
     #[doc(hidden)]
     pub async fn check(settings: &Settings) -> Result<(), ConfigError> {
         check_addresses(settings)?;
-        let mut config = settings.config.clone();
+        let mut settings = settings.clone();
         // A start generates these.
         if settings.security.auto_tls {
-            config.tls.client = TlsFiles::default();
+            settings.config.tls.client = TlsFiles::default();
         }
         if settings.security.peer_auto_tls {
-            config.tls.peer = TlsFiles::default();
+            settings.config.tls.peer = TlsFiles::default();
         }
-        let loaded = NamedFiles::load(&config, &settings.security, &Clock::system()).await;
+        let loaded = NamedFiles::load(&settings, &Clock::system()).await;
         loaded.map(drop)
     }
 

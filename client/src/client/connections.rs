@@ -145,6 +145,12 @@ impl Connections {
         &self.endpoints[at].address
     }
 
+    /// The endpoint at index `at`.
+    #[doc(hidden)]
+    pub fn endpoint(&self, at: usize) -> &Endpoint {
+        &self.endpoints[at].endpoint
+    }
+
     /// Returns the connection to an endpoint and its number. Connects first if necessary, within `within`.
     pub fn connect(
         &self,
@@ -201,7 +207,8 @@ impl Connections {
     }
 
     /// Discards the connection with this number.
-    pub(super) fn discard(&self, at: usize, number: u64) {
+    #[doc(hidden)]
+    pub fn discard(&self, at: usize, number: u64) {
         let mut connection = self.endpoints[at].connection.lock();
         if connection.number == number && matches!(connection.state, ConnectionState::Connected(_))
         {

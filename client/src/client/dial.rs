@@ -23,7 +23,7 @@ pub(super) async fn open(
 
 /// Returns true if a request has certainly not reached the server, because its connection was closing. A server that
 /// stops gracefully does that to its connections.
-pub(super) fn was_not_sent(status: &Status) -> bool {
+pub fn was_not_sent(status: &Status) -> bool {
     let mut causes = successors(status.source(), |cause| (*cause).source());
     causes.any(|cause| match cause.downcast_ref::<h2::Error>() {
         // The stream is refused, or lies beyond the last one that the server's GOAWAY accepts (RFC 9113 §8.7).

@@ -20,6 +20,6 @@ pub(super) async fn open(
 }
 
 /// Returns false: a simulated connection does not close gracefully.
-pub(super) fn was_not_sent(_: &tonic::Status) -> bool {
+pub fn was_not_sent(_: &tonic::Status) -> bool {
     false
 }

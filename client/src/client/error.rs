@@ -55,7 +55,7 @@ pub(super) fn fate(status: &Status) -> Fate {
 }
 
 /// Returns the message of a status, or the cause of a broken connection.
-pub(super) fn reason(status: &Status) -> String {
+pub fn reason(status: &Status) -> String {
     match std::error::Error::source(status) {
         Some(source) => root(source),
         None if status.message().is_empty() => status.code().to_string(),

@@ -113,9 +113,15 @@ impl Connections {
     pub(super) fn has_expired(&self, status: &Status) -> bool {
         let has_expired = status.code() == Code::Unauthenticated || lacks_user(status);
         if has_expired {
-            *self.shared_token().0.lock() = TokenState::Missing;
+            self.forget_token();
         }
         has_expired && self.login().is_some()
+    }
+
+    /// Has the next request log in again.
+    #[doc(hidden)]
+    pub fn forget_token(&self) {
+        *self.shared_token().0.lock() = TokenState::Missing;
     }
 }
 

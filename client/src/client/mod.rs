@@ -51,6 +51,8 @@ mod kv;
 mod lease;
 mod login;
 #[cfg(not(feature = "simulated"))]
+mod mirror;
+#[cfg(not(feature = "simulated"))]
 mod page;
 mod routes;
 mod session;
@@ -62,7 +64,11 @@ mod users;
 use std::time::Duration;
 
 pub use connections::{ClientSecurity, Connections};
+#[doc(hidden)]
+pub use dial::was_not_sent;
 pub use error::ClientError;
+#[doc(hidden)]
+pub use error::reason as describe_status;
 pub use kv::{Compared, Deleted, Got, ScanPage, ScanRequest, Stored};
 pub use login::Login;
 

@@ -88,21 +88,11 @@ pub fn txn_response(
     let last = HeaderFields::of_operation(header.revision);
     let before = header
         .revision
-        .saturating_sub(writes(&reply.results).into());
+        .saturating_sub(reply.results.iter().any(OpResult::has_changed).into());
     let mut at = HeaderFields::of_operation(before);
     let mut response = txn_result(&mut at, last, steps, reply.succeeded, reply.results)?;
     response.header = header.encode();
     Ok(response)
-}
-
-/// Returns true if one of the operations has changed something.
-fn writes(results: &[OpResult]) -> bool {
-    results.iter().any(|result| match result {
-        OpResult::Range(_) => false,
-        OpResult::Put(_) => true,
-        OpResult::Delete { deleted, .. } => *deleted > 0,
-        OpResult::Txn { results, .. } => writes(results),
-    })
 }
 
 /// Encodes the results of a transaction. `at` is the header of the present operation, and `last` that after the first
@@ -122,7 +112,7 @@ fn txn_result(
         return Err(InvalidRequest::ReusedIdentity);
     }
     let responses = steps.iter().zip(results).map(|(step, result)| {
-        if !matches!(result, OpResult::Txn { .. }) && writes(std::slice::from_ref(&result)) {
+        if !matches!(result, OpResult::Txn { .. }) && result.has_changed() {
             *at = last;
         }
         operation_result(at, last, step, result)

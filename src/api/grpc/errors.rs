@@ -6,7 +6,7 @@
 //! same codes. Messages that etcd defines are used verbatim, because its clients compare them. Nothing may follow
 //! such a message, so the reason is in the metadata then. `tests/data/etcd-errors.tsv` lists them.
 
-use tonic::Status;
+use tonic::{Code, Status};
 
 use crate::{
     api::{
@@ -23,6 +23,20 @@ pub fn of_request(error: impl Into<GatewayError>) -> Status {
     match error.into() {
         GatewayError::Invalid(Reason::ValueLimit(text)) => {
             with_reason(invalid("request is too large"), &text)
+        }
+        GatewayError::Invalid(Reason::ReadOnly(text)) => {
+            not_done(Status::failed_precondition(format!("etcdserver: {text}")))
+        }
+        // The code is that of etcd under a fence.
+        GatewayError::Invalid(reason @ Reason::Fenced) => {
+            not_done(Status::data_loss(format!("etcdserver: {reason}")))
+        }
+        GatewayError::Invalid(Reason::OfSource(code, message))
+        | GatewayError::Unavailable(Reason::OfSource(code, message)) => {
+            not_done(Status::new(Code::from_i32(code), message))
+        }
+        GatewayError::Unknown(Reason::OfSource(code, message)) => {
+            Status::new(Code::from_i32(code), message)
         }
         GatewayError::Invalid(reason) => invalid(&reason.to_string()),
         GatewayError::Refused(refusal) => of_refusal(&refusal),
@@ -186,8 +200,6 @@ fn of_refusal(refusal: &Refusal) -> Status {
 
 #[cfg(test)]
 mod tests {
-    use tonic::Code;
-
     use super::*;
     use crate::{
         api::etcd::{is_not_done, reason_of},

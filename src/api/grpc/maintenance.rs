@@ -14,6 +14,7 @@ use crate::{
     cluster::AdminCommand,
     env::task::Semaphore,
     gateway::RequestContext,
+    machine::FenceId,
     proto::etcdserverpb::{
         AlarmMember, AlarmRequest, AlarmResponse, AlarmType, DefragmentRequest, DefragmentResponse,
         HashKvRequest, HashKvResponse, HashRequest, HashResponse, MoveLeaderRequest,
@@ -60,7 +61,7 @@ impl MaintenanceService {
             .space_alarms()
             .into_iter()
             .map(|member| (member, AlarmType::Nospace));
-        let corruption = gateway.corruption_alarms().into_iter();
+        let corruption = self.frontend.corrupt_members();
         space
             .chain(corruption.map(|member| (member, AlarmType::Corrupt)))
             .collect()
@@ -74,6 +75,11 @@ impl MaintenanceService {
         context: &RequestContext,
     ) -> Result<Option<(NodeId, AlarmType)>, Status> {
         let gateway = &self.frontend.gateway;
+        if let Some(fence) = FenceId::of(member).filter(|_| kind == AlarmType::Corrupt) {
+            let set = gateway.mirror().set_fence(fence, is_active, context).await;
+            let has_changed = set.map_err(errors::of_request)?;
+            return Ok((is_active || has_changed).then_some((member, kind)));
+        }
         let (kind, set) = match kind {
             AlarmType::None if is_active => {
                 return Err(errors::invalid(

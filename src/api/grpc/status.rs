@@ -6,6 +6,7 @@ use super::Frontend;
 use crate::{
     api::etcd::{ETCD_VERSION, WALL_MS, corruption_alarm, signed, space_alarm},
     cluster::Roster,
+    machine::FenceId,
     node::SpaceStatus,
     proto::etcdserverpb::StatusResponse,
     types::NodeId,
@@ -48,7 +49,7 @@ impl Frontend {
             let alarms = shard.space_alarms().into_iter().map(space_alarm);
             response.errors.extend(alarms);
         }
-        let corrupt = self.gateway.corruption_alarms().into_iter();
+        let corrupt = self.corrupt_members();
         response.errors.extend(corrupt.map(corruption_alarm));
         if response.leader == 0 {
             response.errors.push("etcdserver: no leader".to_owned());
@@ -57,6 +58,12 @@ impl Frontend {
         let wall_ms = self.gateway.wall_ms();
         response.metadata_mut().insert(WALL_MS, wall_ms.into());
         response
+    }
+
+    /// Returns the member ids of the alarms `CORRUPT`. As in etcd, a fence is one of them.
+    pub(super) fn corrupt_members(&self) -> impl Iterator<Item = NodeId> {
+        let fences = self.gateway.mirror().state().fences.into_iter();
+        (self.gateway.corruption_alarms().into_iter()).chain(fences.map(FenceId::member))
     }
 
     /// Returns true if a learner is shown as the voter that it was added as, although it is still catching up.

@@ -119,6 +119,9 @@ pub(super) enum ClientCommand {
     /// List the shards, or split the cluster into several
     #[command(subcommand)]
     Shard(super::shard::ShardAction),
+    /// Show, verify and promote a cluster that follows an etcd or another SisyphusDB
+    #[command(subcommand)]
+    Mirror(super::mirror::MirrorAction),
     /// Print the size and the write, read and space amplification of every endpoint's storage
     Stats,
     /// Print the metrics of an endpoint

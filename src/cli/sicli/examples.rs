@@ -3,7 +3,7 @@
 use clap::Command;
 
 /// Command lines without the name of the program. Each belongs to the help of its first word.
-const EXAMPLES: [&str; 45] = [
+const EXAMPLES: [&str; 47] = [
     "put greeting hello",
     "put session/7 ann --ttl 30s",
     "get greeting",
@@ -36,6 +36,8 @@ const EXAMPLES: [&str; 45] = [
     "events --limit 20",
     "shard list",
     "shard split 8",
+    "mirror verify",
+    "mirror promote",
     "metrics leader",
     "config set --context prod --server-url https://db1:2379 --cacert ca.pem",
     "config show",

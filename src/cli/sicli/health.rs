@@ -40,6 +40,18 @@ impl ClusterHealth {
         health.merged = HealthReport::merge(&health.reports).unwrap_or_default();
         health
     }
+
+    /// Does the same for a session. Errors: no endpoint has a report.
+    pub async fn require(session: &ClusterSession) -> Result<ClusterHealth, CommandError> {
+        let health = ClusterHealth::ask(&session.connections, session.timeout).await;
+        if health.reports.is_empty() {
+            let reasons = health.failures.join("; ");
+            return Err(CommandError::unknown(format!(
+                "no endpoint has sent a health report: {reasons}"
+            )));
+        }
+        Ok(health)
+    }
 }
 
 /// Describes a finding in one line, without its remedy.
@@ -50,13 +62,7 @@ pub(super) fn describe(finding: &HealthFinding) -> String {
 }
 
 pub(super) async fn run(session: &ClusterSession, output: &Output) -> CommandResult {
-    let health = ClusterHealth::ask(&session.connections, session.timeout).await;
-    if health.reports.is_empty() {
-        let reasons = health.failures.join("; ");
-        return Err(CommandError::unknown(format!(
-            "no endpoint has sent a health report: {reasons}"
-        )));
-    }
+    let health = ClusterHealth::require(session).await?;
     let HealthReport {
         severity,
         findings,

@@ -53,6 +53,7 @@ mod line_reader;
 mod local_cluster;
 mod lock;
 mod members;
+mod mirror;
 mod output;
 mod put_batch;
 mod record;
@@ -385,6 +386,7 @@ async fn execute_remotely(
         ClientCommand::Cluster(command) => members::run(client(), command, output).await,
         ClientCommand::Alarm(command) => alarm::run(client(), command, output).await,
         ClientCommand::Shard(command) => shard::run(session, command, output).await,
+        ClientCommand::Mirror(action) => mirror::run(session, action, output).await,
         ClientCommand::Stats => inspect::stats(session, output).await,
         ClientCommand::Metrics(args) => inspect::metrics(session, &args, output).await,
         ClientCommand::Config(ConfigCommand::Show) => inspect::config(session, output).await,

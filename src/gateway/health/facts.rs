@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use futures_util::future::join_all;
 
-use super::{HealthReport, ProcessFacts, trends::TrendFacts};
+use super::{HealthReport, MirrorReport, ProcessFacts, trends::TrendFacts};
 use crate::{
     Gateway, SHARD,
     node::{ShardStatus, SpaceStatus},
@@ -38,6 +38,9 @@ pub(super) struct HealthFacts {
     pub full: BTreeSet<NodeId>,
     /// Those of `full` whose alarm an operator has raised.
     pub full_by_hand: BTreeSet<NodeId>,
+    /// `None` if the cluster has never been a mirror.
+    pub mirror: Option<MirrorReport>,
+    pub is_fenced: bool,
     pub trends: TrendFacts,
     pub process: ProcessFacts,
 }
@@ -147,6 +150,8 @@ impl Gateway {
             corrupt: self.corruption_alarms(),
             full: system.map(ShardStatus::space_alarms).unwrap_or_default(),
             full_by_hand: system.map(|it| it.alarms.clone()).unwrap_or_default(),
+            mirror: MirrorReport::of(self.mirror()),
+            is_fenced: self.mirror().state().is_fenced(),
             trends,
             process,
         }

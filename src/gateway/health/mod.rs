@@ -11,6 +11,7 @@
 //! | `replicas` | its rules about this node's replicas |
 //! | `process` | the facts and rules about certificates, backups and resources |
 //! | `load` | its rules about refusals, ceilings and the quota |
+//! | `mirror` | the state of a mirror, and the rules about mirrors and fences |
 //! | `report` | the result, and the merge of several |
 //!
 //! Every member already reports its free space to all others twice a second. So each node knows who is silent and who is full, and
@@ -28,6 +29,7 @@
 
 mod facts;
 mod load;
+mod mirror;
 mod process;
 mod replicas;
 mod report;
@@ -38,6 +40,7 @@ mod trends;
 mod writes;
 
 pub use self::{
+    mirror::{MirrorReport, MirrorStage},
     process::{
         ArchiveFacts, BackupFacts, CertificateExpiry, ProcessFacts, ResourceUse, SLOW_SYNC,
         SyncCounts,

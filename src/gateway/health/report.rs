@@ -4,6 +4,7 @@ use std::{cmp::Reverse, fmt, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
+use super::MirrorReport;
 use crate::types::NodeId;
 
 /// The part of [`HealthReport::unknown`] that [`HealthReport::complete`] resolves.
@@ -23,6 +24,9 @@ pub struct HealthReport {
     pub shards: Vec<ShardQuorum>,
     /// What this member cannot know.
     pub unknown: Vec<String>,
+    /// The state as a mirror; absent if the cluster has never been one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mirror: Option<MirrorReport>,
 }
 
 /// The urgency of a finding.
@@ -117,6 +121,12 @@ pub enum FindingKind {
     NearCeiling,
     /// The store is larger than its quota, which refuses nothing.
     AboveQuota,
+    /// The mirror cannot continue the history of its source.
+    MirrorStopped,
+    /// A node of a mirror has lacked revisions of the source for a while, or cannot tell.
+    MirrorBehind,
+    /// The promotion of a mirror has fenced this cluster.
+    Fenced,
     /// A kind of a later release.
     #[serde(other)]
     Other,
@@ -149,7 +159,7 @@ pub struct MemberAnswer<T> {
 
 impl FindingKind {
     /// The kinds of this release that are always critical.
-    const CRITICAL: [FindingKind; 7] = [
+    const CRITICAL: [FindingKind; 9] = [
         Self::NodeFailed,
         Self::NoLeader,
         Self::Corrupt,
@@ -157,10 +167,12 @@ impl FindingKind {
         Self::LogConflict,
         Self::CertificateExpired,
         Self::WritesFailing,
+        Self::MirrorStopped,
+        Self::Fenced,
     ];
 
     /// The other kinds that a node finds by itself.
-    const WARNINGS: [FindingKind; 19] = [
+    const WARNINGS: [FindingKind; 20] = [
         Self::MemberSilent,
         Self::AtRisk,
         Self::NoSpace,
@@ -180,6 +192,7 @@ impl FindingKind {
         Self::Overloaded,
         Self::NearCeiling,
         Self::AboveQuota,
+        Self::MirrorBehind,
     ];
 
     /// Returns the kinds that a node finds without asking others, each with every severity that it can have.
@@ -200,8 +213,11 @@ impl FindingKind {
 
     /// Returns true if each node finds it by itself, from the state of the cluster. The others concern one node's disk, files or links.
     fn is_known_to_all(self) -> bool {
-        use FindingKind::{AtRisk, Corrupt, NoLeader, NoSpace};
-        matches!(self, NoLeader | Corrupt | AtRisk | NoSpace)
+        use FindingKind::{AtRisk, Corrupt, Fenced, MirrorStopped, NoLeader, NoSpace};
+        matches!(
+            self,
+            NoLeader | Corrupt | AtRisk | NoSpace | MirrorStopped | Fenced
+        )
     }
 }
 
@@ -249,7 +265,8 @@ impl HealthFinding {
 
     /// Returns true if it is critical, and names a cause of writes that get no answer.
     pub(super) fn explains_failed_writes(&self) -> bool {
-        matches!(self.kind, FindingKind::NoLeader | FindingKind::Disputed)
+        use FindingKind::{Disputed, Fenced, NoLeader};
+        matches!(self.kind, NoLeader | Disputed | Fenced)
     }
 
     /// Returns true if two findings are about the same fault, whoever reports them and whenever.

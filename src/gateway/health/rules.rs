@@ -39,6 +39,7 @@ impl HealthFacts {
         findings.extend(self.of_load());
         let mut report = HealthReport {
             member: self.node.0,
+            mirror: self.mirror.clone(),
             ..HealthReport::default()
         };
         match &self.failure {
@@ -53,6 +54,8 @@ impl HealthFacts {
             None => {
                 findings.extend(self.members.iter().filter_map(|it| self.of_member(it)));
                 findings.extend(self.of_alarms());
+                findings.extend(self.of_mirror());
+                findings.extend(self.of_fence());
                 for shard in &self.shards {
                     let quorum = self.quorum(shard);
                     findings.extend(self.of_quorum(shard, &quorum));

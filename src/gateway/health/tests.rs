@@ -50,6 +50,8 @@ fn five_nodes(down: &[u64]) -> HealthFacts {
         corrupt: Default::default(),
         full: Default::default(),
         full_by_hand: Default::default(),
+        mirror: None,
+        is_fenced: false,
         trends: Default::default(),
         process: ProcessFacts::default(),
     }

@@ -161,6 +161,18 @@ pub const FIELDS: &[(&str, &[SettingField])] = &[
         field("snapshot.format", Choice(&["auto", "sisyphus", "etcd"]), "Format of the file that `etcdctl snapshot save` receives; etcd's tools restore only `etcd`, which `auto` chooses after an import from etcd [default: auto]")
             .flag("snapshot-format", "FORMAT", "SISYPHUS_SNAPSHOT_FORMAT"),
     ]),
+    ("Mirror", &[
+        field("mirror.from", List, "Client addresses of all members of an etcd or SisyphusDB that a new cluster follows until its promotion")
+            .flag("mirror-from", "HOST:PORT,..", "SISYPHUS_MIRROR_FROM"),
+        field("mirror.user_file", Path, "File with NAME:PASSWORD of a root user of that source")
+            .flag("mirror-user-file", "FILE", "SISYPHUS_MIRROR_USER_FILE"),
+        field("mirror.trusted_ca_file", Path, "CA certificates of the source")
+            .flag("mirror-cacert", "FILE", "SISYPHUS_MIRROR_CACERT"),
+        field("mirror.cert_file", Path, "Certificate to present to the source")
+            .flag("mirror-cert", "FILE", "SISYPHUS_MIRROR_CERT"),
+        field("mirror.key_file", Path, "Private key of that certificate")
+            .flag("mirror-key", "FILE", "SISYPHUS_MIRROR_KEY"),
+    ]),
     ("Fields for etcd's settings", &[
         field("startup.listen_client_urls", List, "URLs to listen on for clients, instead of `listen.client`"),
         field("startup.listen_client_http_urls", List, "Further URLs to listen on, for probes, metrics and the JSON API alone"),

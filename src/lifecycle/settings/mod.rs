@@ -13,6 +13,7 @@
 
 mod api;
 mod fields;
+mod mirror;
 mod resp;
 mod security;
 mod snapshot;
@@ -27,6 +28,7 @@ use toml::{Table, Value};
 use self::{api::ApiOptions, snapshot::SnapshotOptions};
 pub use self::{
     fields::{FIELDS, SettingField, SettingFlag},
+    mirror::MirrorOptions,
     resp::RespOptions,
     security::SecurityOptions,
     snapshot::SnapshotFormat,
@@ -46,6 +48,8 @@ pub struct Settings {
     pub listen_http: Option<String>,
     /// Behaviour of the protocols for clients.
     pub api: ApiOptions,
+    /// The source of a mirror.
+    pub mirror: MirrorOptions,
     /// The Redis protocol.
     pub resp: RespOptions,
     /// Restrictions on certificates, and changes of the cluster secret.
@@ -64,6 +68,7 @@ impl Settings {
         typed::convert(&mut table)?;
         let mut settings = Settings {
             api: take_section(&mut table, "api")?,
+            mirror: take_section(&mut table, "mirror")?,
             resp: take_section(&mut table, "resp")?,
             security: take_section(&mut table, "security")?,
             snapshot: take_section(&mut table, "snapshot")?,
@@ -71,6 +76,7 @@ impl Settings {
             ..Config::load("", table.into_iter().collect())?.into()
         };
         settings.api.check()?;
+        settings.mirror.check(&settings.config, &settings.startup)?;
         settings.resp.check()?;
         settings.security.check(&settings.config)?;
         settings.startup.check(&settings.config)?;
@@ -99,6 +105,7 @@ impl From<Config> for Settings {
             listen_http: config.take_listen_http(),
             config,
             api: ApiOptions::default(),
+            mirror: MirrorOptions::default(),
             resp: RespOptions::default(),
             security: SecurityOptions::default(),
             snapshot: SnapshotOptions::default(),

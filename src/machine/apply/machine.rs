@@ -14,6 +14,7 @@ use crate::{
     kv::{txn::Stop, write_batch::KeyWriter},
     lease::leases::Lessor,
     lsm::Db,
+    mirror::MirrorCommand,
     raft::{Entry, Membership, NewMembership, Payload},
     read::publisher::ViewPublisher,
     sharding::{EntryOutcome, LocalShards, ShardCommand},
@@ -134,11 +135,14 @@ impl Machine {
             Payload::Command { log_time_ms, data } if ShardCommand::is_one(data) => {
                 return self.apply_shard_command(at, *log_time_ms, data).await;
             }
+            Payload::Command { log_time_ms, data } if MirrorCommand::is_one(data) => {
+                Box::pin(self.apply_mirror_command(at, *log_time_ms, data)).await
+            }
             Payload::Command { data, .. } if is_carried_over(data) => {
                 self.apply_carried_over(at, data).await
             }
             Payload::Command { log_time_ms, data } => {
-                if let Some(reason) = self.declines(data) {
+                if let Some(reason) = self.state.mirror.bars(data).or_else(|| self.declines(data)) {
                     self.begin_entry(*log_time_ms);
                     self.state.advance(at, *log_time_ms, data, &[]);
                     return Ok(Err(reason));
@@ -239,7 +243,7 @@ impl Machine {
 
     /// Advances the state past an entry that was applied for the first time, and keeps its outcome for a
     /// retry.
-    fn record(
+    pub(crate) fn record(
         &mut self,
         at: LogPosition,
         log_time_ms: u64,

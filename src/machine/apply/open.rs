@@ -98,7 +98,7 @@ impl Machine {
             rules: VersionRules::new(bounds, state.version),
             writer: KeyWriter::new(memory.resources().changes.clone()),
             receiver: SnapshotReceiver::default(),
-            lessor: Lessor::new(&state.leases),
+            lessor: Lessor::new(state.timed_leases()),
             publisher,
             memory,
             shards,

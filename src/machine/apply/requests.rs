@@ -154,7 +154,7 @@ impl Machine {
     }
 
     /// Discards the history before `revision`. Readers are refused at once.
-    fn compact(&mut self, revision: Revision) -> Outcome {
+    pub(crate) fn compact(&mut self, revision: Revision) -> Outcome {
         self.state.compact(revision)?;
         self.publisher.update(|view| view.compacted = revision);
         Ok(self.nothing_done())
@@ -291,7 +291,10 @@ impl Machine {
     }
 
     /// Changes the settings, and shows them to readers.
-    fn change_settings<T>(&mut self, change: impl FnOnce(&mut ClusterSettings) -> T) -> T {
+    pub(crate) fn change_settings<T>(
+        &mut self,
+        change: impl FnOnce(&mut ClusterSettings) -> T,
+    ) -> T {
         let settings = Arc::make_mut(&mut self.state.settings);
         let changed = change(settings);
         self.publisher.show_settings(&self.state);

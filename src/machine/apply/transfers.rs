@@ -96,7 +96,7 @@ impl Machine {
             self.publisher.recent().reset(state.revision);
         }
         self.writer.forget_keys();
-        self.lessor.replace(&state.leases);
+        self.lessor.replace(state.timed_leases());
         self.publisher.replace(&state);
         self.state = state;
         self.hide_foreign_keys();

@@ -21,7 +21,8 @@ pub struct ImportedUsers {
 
 impl AuthStore {
     /// Creates the same users and roles. There is no secret for tokens yet: the cluster draws one for the first of them.
-    pub(crate) fn imported(from: ImportedUsers) -> Result<AuthStore, AuthError> {
+    #[doc(hidden)]
+    pub fn imported(from: ImportedUsers) -> Result<AuthStore, AuthError> {
         let users = from.users.into_iter();
         let users = users.map(|(name, (password, roles))| {
             let user = User {

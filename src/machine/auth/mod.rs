@@ -143,6 +143,16 @@ impl AuthStore {
         self.secret = Bytes::new();
     }
 
+    /// Returns true if another store has the same users, passwords and roles, and requires them alike.
+    pub(super) fn has_same_users(&self, other: &AuthStore) -> bool {
+        fn lasting<'a>((name, user): (&'a String, &'a User)) -> impl PartialEq + 'a {
+            (name, &user.password, &user.roles)
+        }
+        self.is_enabled == other.is_enabled
+            && self.roles == other.roles
+            && (self.users.iter().map(lasting)).eq(other.users.iter().map(lasting))
+    }
+
     /// Returns the names of all users.
     pub fn users(&self) -> impl Iterator<Item = &String> {
         self.users.keys()

@@ -124,7 +124,7 @@ fn request(input: &mut Decoder, kind: u8) -> Result<Request, DecodeError> {
 }
 
 /// A byte of flags, of which those in `known` may be set.
-pub(super) fn flags(input: &mut Decoder, known: u8) -> Result<u8, DecodeError> {
+pub(crate) fn flags(input: &mut Decoder, known: u8) -> Result<u8, DecodeError> {
     let flags = input.u8("flags")?;
     if flags & !known == 0 {
         Ok(flags)

@@ -7,6 +7,7 @@ use crate::{
     cluster::Members,
     codec::{DecodeError, Decoder},
     machine::{CALLERS_VERSION, TEST_VERSION, since},
+    mirror::{MIRROR_COMMAND, MirrorCommand},
     sharding::{SHARD_COMMAND, inner_command},
 };
 
@@ -47,6 +48,7 @@ pub fn version_of_command(data: &[u8]) -> Option<u32> {
         SEQUENCE => since::SEQUENCES,
         ENABLE_DEADLINES => since::DEADLINES,
         KEEPING_SEQUENCE => since::REPEATED_VALUES,
+        MIRROR_COMMAND => since::MIRRORS,
         TEST => TEST_VERSION,
         _ => return None,
     };
@@ -114,6 +116,17 @@ pub fn is_compaction(data: &[u8]) -> bool {
     data.first() == Some(&COMPACT)
 }
 
+/// Returns true if an encoded command may change keys, leases or the history.
+pub(crate) fn changes_data(data: &[u8]) -> bool {
+    let kinds = [COMPACT, LEASE_GRANT, LEASE_REVOKE, ENABLE_DEADLINES];
+    is_txn(data) || data.first().is_some_and(|kind| kinds.contains(kind))
+}
+
+/// Returns true if an encoded command changes users or roles on behalf of a client.
+pub(crate) fn is_client_change_of_users(data: &[u8]) -> bool {
+    matches!(data, [AUTH, flags, ..] if flags & FLAG_CLUSTER == 0)
+}
+
 /// Returns true if an encoded command raises or ends the alarm `CORRUPT`.
 pub fn is_corruption_alarm(data: &[u8]) -> bool {
     data.first() == Some(&CORRUPTION_ALARM)
@@ -140,7 +153,7 @@ pub fn stores_values(data: &Bytes) -> bool {
             request: Request::Txn(txn) | Request::Sequence(txn),
             ..
         })) => txn.may_put(),
-        _ => false,
+        _ => MirrorCommand::follows(data),
     }
 }
 

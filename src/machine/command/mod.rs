@@ -21,7 +21,7 @@
 //!           8: (lease u64 | remaining seconds varint)*   9: change of users   10: member varint | flags u8 (1: active)
 //!           12: revision varint   13: as 10, for corruption   14: txn with a selection
 //!           15: see `sharding/command`   16: txn that is a sequence   17: nothing, enables deadlines
-//!           18: as 16, with a put that keeps its value
+//!           18: as 16, with a put that keeps its value   19: see `mirror/command`
 //! txn       compare* | success: op* | failure: op*
 //! compare   relation u8 | target u8 | key bytes | target 1 to 3: varint, 4: bytes, 5: lease u64 *
 //!           relation u8 | target u8 + 16 | keys | as above                           range *
@@ -60,14 +60,15 @@ mod refusal;
 mod tests;
 mod types;
 
-pub(crate) use decode::keys;
 pub use decode::{TXN_DEPTH_MAX, list};
+pub(crate) use decode::{flags, keys};
 pub(crate) use encode::put_keys;
 pub use kind::{
     adds_directive, carried_command, carry_over, is_cancellable, is_carried_over, is_compaction,
     is_corruption_alarm, is_txn, members_of_command, revisions_of_command, stores_values,
     tag_of_command, version_of_command,
 };
+pub(crate) use kind::{changes_data, is_client_change_of_users};
 pub use outcome::{decode_outcome, encode_outcome};
 pub(crate) use outcome::{kv, put_kv};
 pub use refusal::{Outcome, Refusal};

@@ -424,6 +424,19 @@ pub enum OpResult {
     },
 }
 
+impl OpResult {
+    /// Returns true if the operation has changed a key.
+    #[doc(hidden)]
+    pub fn has_changed(&self) -> bool {
+        match self {
+            OpResult::Range(_) => false,
+            OpResult::Put(_) => true,
+            OpResult::Delete { deleted, .. } => *deleted > 0,
+            OpResult::Txn { results, .. } => results.iter().any(OpResult::has_changed),
+        }
+    }
+}
+
 /// The result of a read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {

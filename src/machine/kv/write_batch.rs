@@ -65,7 +65,7 @@ impl KeyWriter {
     }
 
     /// Returns a key that was written recently, with an empty value; `None` if it must be read from the engine.
-    pub(super) fn latest(&self, key: &Bytes) -> Option<KeyValue> {
+    pub fn latest(&self, key: &Bytes) -> Option<KeyValue> {
         self.latest.get(key)
     }
 
@@ -154,13 +154,26 @@ impl KeyWriter {
         }
         for changes in steps {
             let revision = state.revision + 1;
-            for (key, change) in changes {
-                put_change(db, key, change, revision, self.source);
-                put_place(db, key, change, revision);
-            }
-            self.counts.add(changes, changes.len() as u64);
-            self.show(state, publisher, changes, &[], revision);
+            self.write_revision(db, state, publisher, (revision, changes), &[]);
         }
+    }
+
+    /// Writes the changes of a revision without a pause, and lets readers see it. The `spans` have those of its keys whose
+    /// events are read from the engine.
+    pub fn write_revision(
+        &mut self,
+        db: &Db,
+        state: &mut State,
+        publisher: &ViewPublisher,
+        (revision, changes): (Revision, &TxnOverlay),
+        spans: &[KeyRange],
+    ) {
+        for (key, change) in changes {
+            put_change(db, key, change, revision, self.source);
+            put_place(db, key, change, revision);
+        }
+        self.counts.add(changes, changes.len() as u64);
+        self.show(state, publisher, changes, spans, revision);
     }
 
     /// Lets readers and watches see a revision whose changes are in the engine. The `spans` have its sliced deletions.

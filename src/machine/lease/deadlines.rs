@@ -64,6 +64,7 @@ pub enum Expiry {
 }
 
 /// The leases of another store that stand for deadlines, with the milliseconds that each has left.
+#[derive(Default)]
 pub struct ExportedLeases(BTreeMap<i64, u64>);
 
 /// The time of a machine and its first deadline, for the other tasks of its node.

@@ -63,6 +63,16 @@ pub(crate) struct Leases {
 }
 
 impl Leases {
+    /// Returns a set without leases.
+    pub fn none() -> &'static Leases {
+        static NONE: Leases = Leases {
+            by_id: BTreeMap::new(),
+            granted: 0,
+            has_deadlines: false,
+        };
+        &NONE
+    }
+
     /// Returns true if a key may ever have had a lease or a deadline.
     pub fn were_used(&self) -> bool {
         self.granted > 0 || self.has_deadlines
@@ -146,6 +156,28 @@ impl Leases {
         self.grant(id, lease.ttl_s, 1)?;
         self.by_id.insert(id, lease);
         Ok(())
+    }
+
+    /// Adds a lease of a mirror's source, or corrects its duration.
+    pub fn adopt(&mut self, id: i64, ttl_s: u64) {
+        let remaining_s = 0;
+        let before = self.by_id.insert(id, GrantedLease { ttl_s, remaining_s });
+        self.granted += u64::from(before.is_none());
+    }
+
+    /// Removes a lease that has no keys.
+    pub fn forget(&mut self, id: i64) {
+        self.by_id.remove(&id);
+    }
+
+    /// Gives each lease its whole duration again.
+    pub fn forget_remaining_times(&mut self) {
+        self.by_id.values_mut().for_each(|it| it.remaining_s = 0);
+    }
+
+    /// Returns the duration of each lease in seconds.
+    pub fn durations(&self) -> BTreeMap<i64, u64> {
+        self.by_id.iter().map(|(id, it)| (*id, it.ttl_s)).collect()
     }
 
     /// Appends the leases to `out`.

@@ -19,6 +19,7 @@ use crate::{
     },
     lease::{deadlines::DeadlineBoard, leases::Leases},
     lsm::{self, Db, Finding, LsmError},
+    mirror::MirrorState,
     sharding::{Footprint, GatheredShards, LocalShards, ShardPhase, SlotMap},
     state::{State, origin::Origin},
     types::{NodeId, Revision},
@@ -95,6 +96,8 @@ pub(crate) struct View {
     pub phase: ShardPhase,
     /// The slots of all shards; `None` before the first split.
     pub map: Option<SlotMap>,
+    /// The role of the cluster towards others.
+    pub mirror: MirrorState,
     /// The data shards that a read has [gathered](Reader::gather) for its copy of the view.
     pub gathered: Option<Arc<GatheredShards>>,
 }
@@ -113,6 +116,7 @@ impl View {
             has_deadlines: state.leases.has_deadlines(),
             phase: state.role.phase(),
             map: state.role.slot_map().cloned(),
+            mirror: state.mirror.clone(),
             gathered: None,
         }
     }

@@ -13,6 +13,7 @@ use crate::{
     command::{adds_directive, is_cancellable, is_compaction, is_txn},
     decode_outcome, encode_outcome,
     env::rare,
+    mirror::FENCED,
     raft::Membership,
     since,
     types::{LogPosition, NodeId, RequestId, Revision, ShardId},
@@ -74,7 +75,12 @@ impl Machine {
     /// Applies a command that has no client.
     fn control(&mut self, command: ShardCommand) -> Result<Reply, &'static str> {
         let exists = |shard: ShardId, shards| shard.0 <= shards;
+        let mirror = &self.state.mirror;
         match (command, self.state.role.phase()) {
+            (ShardCommand::Split(_), _) if mirror.is_read_only() => {
+                return Err("a mirror or a fenced cluster cannot be split");
+            }
+            (ShardCommand::Allocate { .. }, _) if mirror.is_fenced() => return Err(FENCED),
             (ShardCommand::Split(shards), ShardPhase::Whole | ShardPhase::Splitting(_)) => {
                 self.begin_split(shards);
             }
@@ -297,6 +303,9 @@ impl Machine {
         if order.has_undecided() {
             rare::probe("a reservation was aborted");
             self.change_directives(ShardOrder::abort);
+        }
+        if self.state.mirror.is_fenced() {
+            return Err(FENCED);
         }
         let shards = written.iter().flat_map(|shards| shards.iter()).collect();
         if (self.state.role.order()).is_some_and(|order| order.is_full_for(shards)) {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Install, MachineError,
+    AuthStore, Install, MachineError,
     types::{LogPosition, Revision},
 };
 
@@ -60,6 +60,12 @@ impl SnapshotAudit {
     #[doc(hidden)]
     pub fn has_shards(&self) -> Option<bool> {
         Some(!self.0.announced()?.role.has_keys())
+    }
+
+    /// Returns the users and roles; `None` until the beginning of the stream has arrived.
+    #[doc(hidden)]
+    pub fn users(&self) -> Option<AuthStore> {
+        Some(self.0.announced()?.settings.auth.clone())
     }
 
     /// Returns the contents. Errors: the snapshot is incomplete.

@@ -13,7 +13,7 @@ use bytes::Bytes;
 
 use crate::{
     AuthStore, CarriedState, ChangeEvent, GrantedLease, ImportedUsers, KeyRange, Machine,
-    MachineError, Members, Refusal, RestoredState, VERSION,
+    MachineError, Members, MirrorSource, MirrorState, Refusal, RestoredState, VERSION,
     config::Limits,
     env::{Disk, rare},
     kv::{
@@ -117,6 +117,12 @@ impl StateImport {
     #[doc(hidden)]
     pub fn enable_deadlines(&mut self) {
         self.machine.state.leases.has_deadlines = true;
+    }
+
+    /// Makes the cluster a mirror of the store that has this history.
+    #[doc(hidden)]
+    pub fn make_mirror(&mut self, source: MirrorSource) {
+        self.machine.state.mirror = MirrorState::of(Some(source));
     }
 
     /// Sets the users and roles.

@@ -21,7 +21,8 @@
 use std::sync::Arc;
 
 use crate::{
-    ChangeEvent, Install, Machine, MachineError, Members, ShardPlacement, ShardSeeds, Snapshot,
+    ChangeEvent, Install, Machine, MachineError, Members, MirrorSource, MirrorState,
+    ShardPlacement, ShardSeeds, Snapshot, VERSION,
     config::Limits,
     env::Disk,
     kv::{
@@ -55,6 +56,8 @@ pub struct RestoredState {
     machine: Machine,
     /// The shards that have the keys, with the checksum of all keys in the stream.
     shards: Option<(ShardSeeds, u32)>,
+    /// The cluster of the snapshot, if it still runs and the new one is to follow it.
+    source: Option<MirrorSource>,
 }
 
 /// The logs with which a restored cluster begins.
@@ -160,7 +163,14 @@ impl RestoredState {
         RestoredState {
             machine,
             shards: None,
+            source: None,
         }
+    }
+
+    /// Makes the new cluster a mirror of the one that has sent the snapshot. It must be founded without a gap in its revisions.
+    #[doc(hidden)]
+    pub fn make_mirror(&mut self, source: MirrorSource) {
+        self.source = Some(source);
     }
 
     /// Returns the state as a snapshot. The founder must not have shards.
@@ -294,6 +304,12 @@ impl RestoredState {
         // They belong to members that are gone.
         settings.alarms.clear();
         state.corrupt.clear();
+        if self.source.is_some() {
+            // The source applies further requests of these sessions.
+            state.sessions.evict_all(at.index);
+            state.version = VERSION;
+        }
+        state.mirror = MirrorState::of(self.source);
         // Also a split that was being prepared.
         state.role = ShardRole::default();
         let mut shards = Vec::new();

@@ -1,6 +1,6 @@
 //! Sending the state as it stood at one entry.
 
-use std::{fmt, ops::Bound, sync::Arc};
+use std::{collections::BTreeMap, fmt, ops::Bound, sync::Arc};
 
 use bytes::Bytes;
 
@@ -39,6 +39,8 @@ pub struct Snapshot {
     settings: Arc<ClusterSettings>,
     version: u32,
     role: ShardRole,
+    /// True if a revision may have deleted a key and created it again, as those of etcd can.
+    has_recreations: bool,
     /// The encoded state.
     note: Bytes,
     /// The engine of the machine, or those of the data shards on this node.
@@ -91,6 +93,7 @@ impl Snapshot {
             settings: state.settings.clone(),
             version: state.version,
             role: state.role.clone(),
+            has_recreations: state.mirror.source.is_some() || state.mirror.promotion.is_some(),
             note,
             versions: Versions::All(AllVersions::of(&pinned, &remote, state.compacted)),
             pinned,
@@ -145,6 +148,12 @@ impl Snapshot {
     #[doc(hidden)]
     pub fn slot_map(&self) -> Option<&SlotMap> {
         self.role.slot_map()
+    }
+
+    /// Returns the duration of each lease in seconds.
+    #[doc(hidden)]
+    pub fn lease_durations(&self) -> BTreeMap<i64, u64> {
+        self.leases.durations()
     }
 
     /// Returns the contents for a store of another kind.
@@ -260,7 +269,8 @@ impl Snapshot {
                     self.stream.version(&key, seq, value.as_deref());
                     if self.leases.were_used() {
                         let wrong = |error| MachineError::record(&key, seq, error);
-                        let before = match mvcc::is_first(value.as_ref()).map_err(wrong)? {
+                        let is_first = mvcc::is_first(value.as_ref()).map_err(wrong)?;
+                        let before = match is_first && !self.has_recreations {
                             true => None,
                             false => value_at(&self.pinned[0], &key, seq - 1).await?,
                         };

@@ -2,16 +2,16 @@
 //!
 //! ```text
 //! metadata  format u8 = 2, or 3 with leases, or 4 with settings too, or 5 with an origin, or 6 with a role,
-//!           or 7 with deadlines, and a role if there is one
+//!           or 7 with deadlines, or 8 as a mirror or with a fence; the last two with a role if there is one
 //!           | term varint | index varint | revision varint | compacted varint | hash u64
 //!           | version varint | log time varint | revision times | membership | members bytes
 //!           | evicted varint | sessions varint | session* | [leases] | [settings] | [origin | corrupt member varint*]
-//!           | [role]
+//!           | [flags u8 (1: deadlines) | mirror] | [role]
 //! session   client u64 | sequence varint | used varint | outcome bytes     ascending by client
 //! ```
 //!
 //! `raft/membership` draws the membership, `members` the list of members, `leases` the leases, `settings` the settings,
-//! `sharding/role` the role.
+//! `mirror/state` the mirror, `sharding/role` the role.
 //! Whoever stores or sends it has a checksum over it. An engine without metadata belongs to a machine that has applied nothing.
 
 use std::sync::Arc;
@@ -25,8 +25,10 @@ use super::{
 use crate::{
     ClusterSettings, MachineError, Members,
     codec::{DecodeError, Decoder, put_bytes, put_varint},
+    command::flags,
     decode_outcome,
     lease::leases::Leases,
+    mirror::MirrorState,
     raft::Membership,
     sharding::ShardRole,
     types::{LogPosition, Revision},
@@ -44,11 +46,17 @@ const FORMAT_ORIGIN: u8 = 5;
 const FORMAT_SHARDS: u8 = 6;
 /// The format once keys can have deadlines.
 const FORMAT_DEADLINES: u8 = 7;
+/// The format of a mirror, also after its promotion, and of a fenced cluster.
+const FORMAT_MIRROR: u8 = 8;
+
+/// The flag of that format for keys with deadlines.
+const HAS_DEADLINES: u8 = 1;
 
 impl State {
     /// Returns the earliest format that can hold the state.
     fn format(&self) -> u8 {
         match self {
+            _ if self.mirror != MirrorState::default() => FORMAT_MIRROR,
             _ if self.leases.has_deadlines() => FORMAT_DEADLINES,
             _ if self.role.group().is_some() => FORMAT_SHARDS,
             _ if self.origin != Origin::default() || !self.corrupt.is_empty() => FORMAT_ORIGIN,
@@ -92,6 +100,10 @@ impl State {
             self.origin.encode(&mut out);
             settings::put_members(&mut out, &self.corrupt);
         }
+        if format >= FORMAT_MIRROR {
+            out.push(u8::from(self.leases.has_deadlines()) * HAS_DEADLINES);
+            self.mirror.encode(&mut out);
+        }
         self.role.encode(&mut out);
         out.into()
     }
@@ -133,7 +145,11 @@ impl State {
             state.corrupt = settings::members(&mut input)?;
         }
         state.leases.has_deadlines = format == FORMAT_DEADLINES;
-        if format == FORMAT_SHARDS || format == FORMAT_DEADLINES && input.remaining() > 0 {
+        if format >= FORMAT_MIRROR {
+            state.leases.has_deadlines = flags(&mut input, HAS_DEADLINES)? == HAS_DEADLINES;
+            state.mirror = MirrorState::decode(&mut input)?;
+        }
+        if format == FORMAT_SHARDS || format >= FORMAT_DEADLINES && input.remaining() > 0 {
             state.role = ShardRole::decode(&mut input)?;
         }
         // A data shard counts by the log of the system group.
@@ -192,7 +208,7 @@ pub(crate) fn bad_metadata(error: DecodeError) -> MachineError {
 fn applied(input: &mut Decoder) -> Result<LogPosition, DecodeError> {
     if !matches!(
         input.u8("the format of a metadata")?,
-        FORMAT..=FORMAT_DEADLINES
+        FORMAT..=FORMAT_MIRROR
     ) {
         return Err(input.error("a metadata of an unknown format"));
     }

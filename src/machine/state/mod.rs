@@ -28,6 +28,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use crate::{
     ClusterSettings, Members,
     lease::leases::Leases,
+    mirror::MirrorState,
     raft::Membership,
     sharding::ShardRole,
     since,
@@ -71,6 +72,8 @@ pub(crate) struct State {
     pub corrupt: BTreeSet<NodeId>,
     /// The part that the machine has in its cluster.
     pub role: ShardRole,
+    /// The role of the cluster towards others.
+    pub mirror: MirrorState,
 }
 
 /// An empty store stands here, so that 0 can mean "latest" and "does not exist".
@@ -95,6 +98,7 @@ impl Default for State {
             origin: Origin::default(),
             corrupt: BTreeSet::new(),
             role: ShardRole::default(),
+            mirror: MirrorState::default(),
         }
     }
 }
@@ -151,6 +155,14 @@ impl State {
         self.role.encode(&mut role);
         self.hash = mix_bytes(self.hash, &role);
         self.revision = self.role.order().map_or(self.revision, |it| it.revision());
+    }
+
+    /// Returns the leases whose times this cluster measures. Those of a mirror end by the clock of its source.
+    pub fn timed_leases(&self) -> &Leases {
+        match self.mirror.source {
+            Some(_) => Leases::none(),
+            None => &self.leases,
+        }
     }
 
     /// Panics if `at` is not the position of an entry that may follow the last one: a log that

@@ -20,6 +20,12 @@ use crate::{
 /// The number of revisions that are skipped if the clock is behind the restored revision.
 const REVISIONS_AHEAD: Revision = 1_000_000_000;
 
+/// The beginning of the year 2020, in milliseconds since 1970.
+const REVISION_EPOCH_MS: u64 = 1_577_836_800_000;
+
+/// The revisions that a restore skips for each millisecond since then.
+const REVISIONS_PER_MS: u64 = 100;
+
 /// The upper half of the digest of data that came from an etcd.
 const ETCD_MARK: u64 = (u32::from_be_bytes(*b"etcd") as u64) << 32;
 
@@ -78,12 +84,24 @@ impl State {
 
     /// Removes the seal, and continues at `revision`, or far ahead if the state is there already.
     pub fn unseal(&mut self, revision: Revision) {
+        self.leap_to(revision);
+        self.origin.is_sealed = false;
+    }
+
+    /// Continues at `revision`, or far ahead if the state is there already. Older revisions are compacted.
+    pub fn leap_to(&mut self, revision: Revision) {
         self.skip_revisions(match revision > self.revision {
             true => revision,
             false => self.revision + REVISIONS_AHEAD,
         });
-        self.origin.is_sealed = false;
     }
+}
+
+/// Returns the first revision of a cluster that is restored at this time. It rises faster than a cluster writes on average. Until
+/// 2051 it has at most 14 digits, which is as many as Lua's `cjson` writes exactly.
+pub fn first_revision(wall_ms: u64) -> Revision {
+    let elapsed_ms = wall_ms.saturating_sub(REVISION_EPOCH_MS);
+    elapsed_ms.saturating_mul(REVISIONS_PER_MS)
 }
 
 impl Reader {

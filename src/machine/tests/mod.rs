@@ -16,6 +16,7 @@ mod deadlines;
 mod leases;
 mod long_ranges;
 mod members;
+mod mirror;
 mod model;
 mod power;
 mod prefetch;

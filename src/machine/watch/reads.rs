@@ -27,6 +27,17 @@ impl Reader {
         Ok(EventPage { events, through })
     }
 
+    /// Returns the first events of one revision, of about `bytes_max` bytes. Errors: it is compacted.
+    #[doc(hidden)]
+    pub async fn first_events_of(
+        &self,
+        revision: Revision,
+        bytes_max: usize,
+    ) -> Result<WatchPage, QueryError> {
+        let first = ChangePlace::first_of(revision);
+        (self.watch_page(&KeyRange::all(), first, revision, bytes_max)).await
+    }
+
     /// Returns further events of the revision with which a page has ended, of about `bytes_max` bytes. Errors: it is compacted.
     #[doc(hidden)]
     pub async fn rest_of_revision(

@@ -18,7 +18,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use self::sort::{MergedRecords, RecordSorter, SortedRuns};
-pub use self::{file::export_to_file, scratch::ScratchSpace};
+pub use self::{
+    file::export_to_file,
+    scratch::{ScratchFile, ScratchSpace},
+};
 use super::{
     bbolt::{BboltShape, BboltWriter},
     records::{self, RecordKey},

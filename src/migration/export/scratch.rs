@@ -22,7 +22,7 @@ pub struct ScratchSpace {
 }
 
 /// A temporary file, which is created by the first write.
-pub(super) struct ScratchFile {
+pub struct ScratchFile {
     space: ScratchSpace,
     file: Option<Arc<dyn File>>,
     /// The length in bytes.
@@ -41,7 +41,7 @@ impl ScratchSpace {
     }
 
     /// Returns an empty file.
-    pub(super) fn file(&self) -> ScratchFile {
+    pub fn file(&self) -> ScratchFile {
         ScratchFile {
             space: self.clone(),
             file: None,
@@ -84,6 +84,11 @@ impl ScratchFile {
         file.append(bytes).await?;
         self.bytes += bytes.len() as u64;
         Ok(())
+    }
+
+    /// Returns the file; `None` if it is empty.
+    pub fn into_file(self) -> Option<Arc<dyn File>> {
+        self.file
     }
 
     /// Reads up to `length` bytes from `offset`; fewer only at the end of the file.

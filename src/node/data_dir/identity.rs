@@ -149,6 +149,11 @@ pub async fn look(disk: &dyn Disk, ours: &[String]) -> Result<Option<Identity>, 
     }
 }
 
+/// Returns true if the owner of the data directory is confirmed: its first start, or its import, is complete.
+pub async fn is_confirmed(disk: &dyn Disk) -> Result<bool, DiskError> {
+    Ok(disk.list("").await?.iter().any(|name| name == FILE))
+}
+
 /// Returns those of `ours` and of the owner's files that are in the data directory. Errors: it has another name, and either no
 /// node has claimed it or that name forbids a start.
 async fn names(disk: &dyn Disk, ours: &[String]) -> Result<Vec<String>, IdentityError> {

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use super::{
+    SCRATCH_FILE,
     new_state::{NewDataDir, failed},
     restore::RestoredDataDir,
 };
 use crate::{
     env::Disk,
-    machine::{ChangeEvent, GrantedLease, ImportedUsers, Refusal, StateImport},
+    machine::{ChangeEvent, GrantedLease, ImportedUsers, MirrorSource, Refusal, StateImport},
     node::{NodeConfig, StartError},
     types::Revision,
 };
@@ -59,6 +60,23 @@ impl DataDirImport {
     #[doc(hidden)]
     pub fn enable_deadlines(&mut self) {
         self.state.enable_deadlines();
+    }
+
+    /// Claims an empty data directory, so that the import can keep a [`SCRATCH_FILE`] in it before it [begins](Self::begin).
+    #[doc(hidden)]
+    pub async fn prepare(config: NodeConfig, disk: Arc<dyn Disk>) -> Result<(), StartError> {
+        let dir = NewDataDir::begin(config, disk).await?;
+        // After a power loss its name may be back, with its content.
+        if (dir.disk.list("").await?.iter()).any(|name| name == SCRATCH_FILE) {
+            dir.disk.remove(SCRATCH_FILE).await?;
+        }
+        Ok(())
+    }
+
+    /// Makes the cluster a mirror of the store that has this history.
+    #[doc(hidden)]
+    pub fn make_mirror(&mut self, source: MirrorSource) {
+        self.state.make_mirror(source);
     }
 
     /// Sets the users and roles.

@@ -42,7 +42,7 @@ use crate::{
             applied_log::AppliedEntries, handle::Shard, inputs::LocalRequest,
             resources::NodeResources,
         },
-        shard::data_shards,
+        shard::{SYSTEM, data_shards},
         sharding::Sharding,
     },
     rpc::{LeaderRequest, LeaderResult, LeaseRequest},
@@ -240,6 +240,13 @@ impl Node {
     pub fn settings(&self, shard: ShardId) -> Arc<ClusterSettings> {
         let shard = self.replica(shard);
         shard.map_or_else(Arc::default, |shard| shard.reader.settings())
+    }
+
+    /// Returns the role of the cluster towards others, as this node knows it.
+    #[doc(hidden)]
+    pub fn mirror(&self) -> machine::MirrorState {
+        let system = self.replica(SYSTEM);
+        system.map(|it| it.reader.mirror()).unwrap_or_default()
     }
 
     /// Returns the shard's leader as far as this node knows.

@@ -65,7 +65,7 @@ use tokio_rustls::{
 pub use dial::{connect, connect_stream, explain_connection};
 pub use expiry::expiry_of_file;
 pub use explain::{explain, explain_with};
-pub use fetch::fetch;
+pub use fetch::{fetch, fetch_metrics};
 pub use policy::{AllowedNames, PeerPolicy, PortPolicy};
 pub use protocols::Protocols;
 pub use socket::{as_stream, connect_socket};

@@ -161,6 +161,11 @@ function problems() {
     const isReported = reported.some(({ kind, member }) => kind === "member-silent" && member === Number(node.id));
     if (!isReported) found.push({ level: "warn", text: `${node.name} ${node.error}. ${node.reason ?? ""}` });
   }
+  const mirror = cluster.health?.mirror;
+  if (mirror?.state === "following" || mirror?.state === "promoting") {
+    const lag = `${mirror.lag_revisions} revisions and ${mirror.lag_ms} ms behind`;
+    found.push({ level: "info", text: `This is a mirror of ${mirror.source}. It is ${mirror.state}, at revision ${mirror.revision}: ${lag}.` });
+  }
   const versions = Map.groupBy(cluster.nodes.filter((node) => node.version), (node) => node.version);
   if (versions.size > 1) {
     const parts = Array.from(versions, ([version, nodes]) => `${version} on ${nodes.map((node) => node.name).join(", ")}`);

@@ -37,5 +37,13 @@ pub(super) fn encode(
         /// Time at which the first of this node's certificates expires, in seconds since 1970; 0 without certificates
         gauge "sisyphus_certificate_expiry_timestamp_seconds" = first_end.unwrap_or(0);
     }
+    if let Some(mirror) = &report.mirror {
+        encode! { encoder;
+            /// Revisions of the mirror's source that this node is known to lack
+            gauge "sisyphus_mirror_lag_revisions" = mirror.lag_revisions;
+            /// Time since this node was last known to have all revisions of the source
+            gauge "sisyphus_mirror_lag_seconds" = mirror.lag_ms as f64 / 1e3;
+        }
+    }
     Ok(())
 }

@@ -7,7 +7,7 @@ use crate::{
     cluster::member_label,
     gateway::{
         SHARD,
-        health::{FindingKind, HealthFinding},
+        health::{FindingKind, HealthFinding, MirrorStage},
     },
     types::{NodeId, ShardId, Term},
 };
@@ -25,6 +25,8 @@ pub(super) struct ObservedCluster {
     leaders: BTreeMap<ShardId, (Term, NodeId)>,
     places: BTreeMap<ShardId, PlaceView>,
     findings: Vec<HealthFinding>,
+    /// `None` if the cluster has never been a mirror.
+    mirror: Option<MirrorStage>,
     /// The time of the latest scheduled backup, in milliseconds since 1970.
     backup_ms: u64,
     /// The number of snapshots that clients have received.
@@ -80,6 +82,8 @@ impl ObservedCluster {
             (shard, PlaceView { nodes, is_reached })
         });
         let process = observed.process.facts(gateway);
+        let backup_ms = process.backup.as_ref().map_or(0, |it| it.latest_s * 1_000);
+        let health = gateway.known_health(process);
         ObservedCluster {
             node: host.id().0,
             time_ms: gateway.wall_ms(),
@@ -88,9 +92,10 @@ impl ObservedCluster {
             members: members.collect(),
             leaders: leaders.collect(),
             places: places.collect(),
-            backup_ms: process.backup.map_or(0, |it| it.latest_s * 1_000),
+            backup_ms,
             snapshots: observed.metrics.snapshots_sent(),
-            findings: gateway.known_health(process).findings,
+            findings: health.findings,
+            mirror: health.mirror.map(|it| it.state),
         }
     }
 
@@ -209,6 +214,9 @@ impl ChangeFinder {
         if before.is_current {
             events.extend(view.member_changes(&before));
             events.extend(view.shard_changes(&before));
+            if let Some(stage) = view.mirror.filter(|_| view.mirror != before.mirror) {
+                events.push(view.event("mirror", format!("the mirror is {stage}")));
+            }
         }
         events.extend(self.changed_findings(&view));
         events.extend(self.backups(&before, &view));

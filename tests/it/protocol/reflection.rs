@@ -68,6 +68,7 @@ async fn both_versions_describe_the_services_of_the_port_to_everybody() {
             "grpc.health.v1.Health",
             "grpc.reflection.v1.ServerReflection",
             "grpc.reflection.v1alpha.ServerReflection",
+            "sisyphus.mirror.Mirror",
             "sisyphus.repair.Repair",
             "sisyphus.shards.Shards",
             "sisyphuspb.Discovery",

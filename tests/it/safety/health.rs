@@ -61,6 +61,9 @@ async fn command_console_and_alerts_agree_in_each_state() {
         "overloaded",
         "near-ceiling",
         "above-quota",
+        "mirror-behind",
+        "mirror-stopped",
+        "fenced",
     ];
     assert!(!is_complete || unseen == expected, "{unseen:?}");
 }

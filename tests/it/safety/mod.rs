@@ -80,7 +80,7 @@ fn number(value: &Value) -> u64 {
     value.as_str().map_or(0, |text| text.parse().unwrap())
 }
 
-async fn eventually(what: &str, mut is_true: impl AsyncFnMut() -> bool) {
+pub async fn eventually(what: &str, mut is_true: impl AsyncFnMut() -> bool) {
     let clock = Clock::system();
     while !is_true().await {
         let waited = Duration::from_micros(clock.now_us());

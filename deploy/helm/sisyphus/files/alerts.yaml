@@ -59,7 +59,7 @@ groups:
       - alert: SisyphusWritesFailing
         expr: |
           max by (cluster, namespace, job, kind) (
-            sisyphus_health_findings{kind=~"writes-failing|no-space|disputed", level="critical"} > 0
+            sisyphus_health_findings{kind=~"writes-failing|no-space|disputed|fenced", level="critical"} > 0
             or sisyphus_health_findings{kind="no-leader"} > 0 and on (cluster, namespace, job) etcd_server_has_leader == 1
           )
         for: 15s
@@ -68,6 +68,15 @@ groups:
           summary: "Writes fail on at least one node: {{ $labels.kind }}"
           description: "sicli cluster health names the node or shard, and the remedy."
           runbook: "docs/runbooks.md#sisyphuswritesfailing"
+
+      - alert: SisyphusMirrorBehind
+        expr: max by (cluster, namespace, job, kind) (sisyphus_health_findings{kind=~"mirror-behind|mirror-stopped"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The mirror does not keep up with its source: {{ $labels.kind }}"
+          description: "sicli mirror status has the lag and the reason."
+          runbook: "docs/runbooks.md#sisyphusmirrorbehind"
 
       # The findings of the health report that have no alert of their own, and silent members that no leader misses.
       - alert: SisyphusHealthFinding

@@ -79,11 +79,11 @@ pub(crate) async fn expect_refusal(
     mistake: &str,
 ) -> Result<(), String> {
     let name = line.config.member().name;
-    let starts = as_process(async move {
+    let starts = as_process(Box::pin(async move {
         let peers = LocalPeers::isolated();
         let started = unless_refused(&drive, peers.start(line, &drive, rng)).await;
         started.map(|started| started.is_some())
-    });
+    }));
     match starts.await? {
         true => Err(format!("{name} starts, although {mistake}")),
         false => Ok(()),

@@ -7,7 +7,7 @@ use crate::{
     cluster::Roster,
     config::HistoryLimit,
     env::{rare, task::watch},
-    machine::{Command, Reader, Request, permitted_version},
+    machine::{Command, Reader, Request, first_revision, permitted_version},
     node::replica::{
         applier::ApplierJob,
         group::RaftGroup,
@@ -30,11 +30,6 @@ const VERSION_INTERVAL_MS: u64 = 500;
 
 /// The longest wait for the version of a member that replicates, in milliseconds. Then it counts like one that has not started.
 const ANNOUNCEMENT_MS_MAX: u64 = 30_000;
-
-/// The beginning of the year 2020, in milliseconds since 1970.
-const REVISION_EPOCH_MS: u64 = 1_577_836_800_000;
-/// The revisions that a restore skips for each millisecond since then.
-const REVISIONS_PER_MS: u64 = 100;
 
 /// The times at which these duties are due.
 pub(in crate::replica) struct Upkeep {
@@ -138,7 +133,7 @@ impl Upkeep {
 
     /// Lets the applier look for history to compact, when it is time to.
     fn find_compaction(&mut self, group: &mut RaftGroup, proposer: &mut Proposer, now_ms: u64) {
-        if now_ms < self.next_compaction_ms {
+        if now_ms < self.next_compaction_ms || self.reader.mirror().is_read_only() {
             return;
         }
         let compaction_interval_ms_max = rare::bound(
@@ -184,11 +179,4 @@ impl Upkeep {
             self.last_compaction = Some(at);
         }
     }
-}
-
-/// Returns the first revision of a cluster that is restored at this time. It rises faster than a cluster writes on average. Until
-/// 2051 it has at most 14 digits, which is as many as Lua's `cjson` writes exactly.
-fn first_revision(wall_ms: u64) -> Revision {
-    let elapsed_ms = wall_ms.saturating_sub(REVISION_EPOCH_MS);
-    elapsed_ms.saturating_mul(REVISIONS_PER_MS)
 }

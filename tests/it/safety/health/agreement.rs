@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Each kind of finding in the metrics, with the alerts of which one must fire.
-pub const ALERTS: [(&str, &[&str]); 26] = [
+pub const ALERTS: [(&str, &[&str]); 29] = [
     ("node-failed", &["SisyphusNodeFailed"]),
     (
         "no-leader",
@@ -64,6 +64,9 @@ pub const ALERTS: [(&str, &[&str]); 26] = [
     ("overloaded", &["SisyphusHealthFinding"]),
     ("near-ceiling", &["SisyphusHealthFinding"]),
     ("above-quota", &["SisyphusHealthFinding"]),
+    ("mirror-behind", &["SisyphusMirrorBehind"]),
+    ("mirror-stopped", &["SisyphusMirrorBehind"]),
+    ("fenced", &["SisyphusWritesFailing"]),
 ];
 
 /// The alerts about the machine that runs the test.

@@ -12,7 +12,7 @@ use super::{ClientMemory, OperationDraws, users::SETUP_STEPS};
 use crate::plan::{ClientRole, Plan};
 
 /// The methods, fields and values that are not generated, with the reasons.
-const EXCUSED: [(&str, &str); 6] = [
+const EXCUSED: [(&str, &str); 7] = [
     (
         "etcdserverpb.DowngradeRequest.",
         "the method is always refused",
@@ -24,6 +24,10 @@ const EXCUSED: [(&str, &str); 6] = [
     (
         "sisyphuspb.Discovery.",
         "joining nodes and the simulated clients call it",
+    ),
+    (
+        "sisyphus.mirror.",
+        "the operator of a mirror calls the functions behind this service",
     ),
     (
         "sisyphus.peer.",
