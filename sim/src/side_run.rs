@@ -4,7 +4,7 @@
 //! that plan, and the plan of the cluster plays no part in it. A new kind is a variant of [`SideKind`] and [`SidePlan`].
 
 use serde::{Deserialize, Serialize};
-use sisyphus_sim_core::migration::MigrationPlan;
+use sisyphus_sim_core::{migration::MigrationPlan, mirror::MirrorPlan};
 
 use crate::{
     engine::{self, plan::EnginePlan},
@@ -26,6 +26,8 @@ pub enum SideKind {
     Engine,
     /// The conversion of data from elsewhere, in one seed of 25.
     Migration,
+    /// A cluster that follows another, in one seed of 25.
+    Mirror,
 }
 
 /// The plan of a side run. As JSON it is an object whose only field names the kind.
@@ -37,6 +39,8 @@ pub enum SidePlan {
     /// The conversion of data from elsewhere.
     #[serde(alias = "deployment")]
     Migration(MigrationPlan),
+    /// A cluster that follows another.
+    Mirror(MirrorPlan),
 }
 
 /// The outcome of a side run.
@@ -58,6 +62,7 @@ impl SideKind {
         match self {
             SideKind::Engine => "engine",
             SideKind::Migration => "migration",
+            SideKind::Mirror => "mirror",
         }
     }
 
@@ -66,6 +71,7 @@ impl SideKind {
         match self {
             SideKind::Engine => "the storage engine alone",
             SideKind::Migration => "a migration",
+            SideKind::Mirror => "a mirror",
         }
     }
 
@@ -74,6 +80,7 @@ impl SideKind {
         match self {
             SideKind::Engine => SidePlan::Engine(EnginePlan::draw(seed)),
             SideKind::Migration => SidePlan::Migration(MigrationPlan::draw_always(seed)),
+            SideKind::Mirror => SidePlan::Mirror(MirrorPlan::draw_always(seed)),
         }
     }
 }
@@ -83,6 +90,7 @@ impl SidePlan {
     pub fn of_seed(seed: u64) -> Vec<SidePlan> {
         let mut plans = vec![SideKind::Engine.draw(seed)];
         plans.extend(MigrationPlan::draw(seed).map(SidePlan::Migration));
+        plans.extend(MirrorPlan::draw(seed).map(SidePlan::Mirror));
         plans
     }
 
@@ -91,6 +99,7 @@ impl SidePlan {
         match self {
             SidePlan::Engine(_) => SideKind::Engine,
             SidePlan::Migration(_) => SideKind::Migration,
+            SidePlan::Mirror(_) => SideKind::Mirror,
         }
     }
 
@@ -99,6 +108,7 @@ impl SidePlan {
         match self {
             SidePlan::Engine(plan) => plan.seed,
             SidePlan::Migration(plan) => plan.seed,
+            SidePlan::Mirror(plan) => plan.seed,
         }
     }
 
@@ -107,6 +117,7 @@ impl SidePlan {
         match self {
             SidePlan::Engine(plan) => check_ranges(plan, &[("writers", 1..=CLIENTS_MAX)]),
             SidePlan::Migration(_) => Ok(()),
+            SidePlan::Mirror(plan) => plan.check(),
         }
     }
 
@@ -122,6 +133,7 @@ impl SidePlan {
                 .into_iter()
                 .map(SidePlan::Migration)
                 .collect(),
+            SidePlan::Mirror(plan) => plan.smaller().into_iter().map(SidePlan::Mirror).collect(),
         }
     }
 
@@ -145,6 +157,7 @@ impl SidePlan {
                     None
                 }
                 SidePlan::Migration(plan) => ServerLog::default().during(|| plan.run(&events)),
+                SidePlan::Mirror(plan) => ServerLog::default().during(|| plan.run(&events)),
             };
             (violation, thread_cpu_time().as_micros() as u64)
         });

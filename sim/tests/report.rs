@@ -149,7 +149,11 @@ mod simulated {
         let Some(browser) = needs::tool(&needs::CHROMIUM) else {
             return;
         };
-        for (kind, oracle) in [(SideKind::Engine, "ENG"), (SideKind::Migration, "MIGR")] {
+        for (kind, oracle) in [
+            (SideKind::Engine, "ENG"),
+            (SideKind::Migration, "MIGR"),
+            (SideKind::Mirror, "MIRR"),
+        ] {
             let plan = kind.draw(3);
             let violation = Violation::new(oracle, "made up");
             let page = side_html(&plan, plan.run_traced().lines, &violation, "plan.json");

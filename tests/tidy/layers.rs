@@ -57,7 +57,7 @@ const CHECKER_LAYERS: [(&str, u32); 9] = [
 ];
 
 /// The layer of every module in `sim/core/src/`. Plans, faults and oracles do not depend on the cluster.
-const SIM_LAYERS: [(&str, u32); 18] = [
+const SIM_LAYERS: [(&str, u32); 19] = [
     ("draw", 0),
     ("rare", 1),
     ("plan", 1),
@@ -72,6 +72,7 @@ const SIM_LAYERS: [(&str, u32); 18] = [
     ("coverage", 6),
     ("server", 6),
     ("migration", 7),
+    ("mirror", 7),
     ("scaling", 7),
     ("world", 7),
     ("client", 8),

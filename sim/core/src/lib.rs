@@ -17,6 +17,7 @@
 //! * [`api`]: the clients that call every method of the API.
 //! * [`scenario`]: the phases of a run: safety under faults, healing, liveness, audits.
 //! * [`migration`]: a side run that converts directories of other releases and of etcd.
+//! * [`mirror`]: a side run in which a cluster follows another, and takes its place.
 
 pub mod api;
 #[cfg(madsim)]
@@ -26,6 +27,8 @@ pub mod disk;
 pub mod draw;
 #[cfg(madsim)]
 pub mod migration;
+#[cfg(madsim)]
+pub mod mirror;
 pub mod net;
 pub mod oracle;
 pub mod plan;

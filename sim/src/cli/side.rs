@@ -23,13 +23,20 @@ pub(super) struct SideArgs {
     /// Only migrations: directories of release 0.1, and of etcd's restore.
     #[arg(long, alias = "deployment")]
     migration: bool,
+    /// Only mirrors: a cluster that follows another, and is promoted.
+    #[arg(long)]
+    mirror: bool,
 }
 
 impl SideArgs {
     /// The selected kind; `None` for all runs of a seed.
     pub fn kind(self) -> Option<SideKind> {
         let migration = self.migration.then_some(SideKind::Migration);
-        self.engine.then_some(SideKind::Engine).or(migration)
+        let mirror = self.mirror.then_some(SideKind::Mirror);
+        self.engine
+            .then_some(SideKind::Engine)
+            .or(migration)
+            .or(mirror)
     }
 }
 

@@ -9,11 +9,11 @@ use super::{Class, MutantResult};
 use crate::plan::Plan;
 
 /// The oracles that have a row even if they found no mutant.
-const ORACLES: [&str; 42] = [
+const ORACLES: [&str; 43] = [
     "API", "AUD", "BAK", "BOOT", "CMD", "CNT", "DET", "DUR", "ELS", "ENG", "EXP", "IDEN", "KEEP",
-    "LC", "LEAS", "LIN", "LIVE", "LOCK", "LOGM", "MEM", "MIGR", "MONO", "PAN", "PERM", "PRE",
-    "PROM", "PRUN", "QRM", "QUAR", "READ", "REST", "ROLL", "ROT", "SHRD", "SMS", "SNAP", "STALE",
-    "STAY", "TURN", "VAL", "WAT", "XO",
+    "LC", "LEAS", "LIN", "LIVE", "LOCK", "LOGM", "MEM", "MIGR", "MIRR", "MONO", "PAN", "PERM",
+    "PRE", "PROM", "PRUN", "QRM", "QUAR", "READ", "REST", "ROLL", "ROT", "SHRD", "SMS", "SNAP",
+    "STALE", "STAY", "TURN", "VAL", "WAT", "XO",
 ];
 
 /// The number of drawn plans that contain every kind of fault.

@@ -36,6 +36,7 @@
 //! | BOOT | a server refuses a wrong start, and there is no second cluster | at such starts |
 //! | ROT | the damage of an acknowledged entry is noticed, and no other one is lost | after a fault `rot` |
 //! | MIGR | [a conversion](sisyphus_sim_core::migration) can be repeated, and yields the known contents | after the run |
+//! | MIRR | [a mirror](sisyphus_sim_core::mirror) and its source are one linearizable store | after the run |
 //! | VAL | [`value_integrity`]: no client reads a value that was never written; the only oracle of runs beyond the fault budget | at the end |
 //! | LIVE | liveness: the healed cluster serves and agrees within the plan's bound | at the end |
 //! | ENG | [the storage engine alone](crate::engine) keeps every acknowledged write, and its batches are atomic | after the run |

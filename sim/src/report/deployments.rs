@@ -17,6 +17,11 @@ pub(super) fn oracle(code: &str) -> Option<(&'static str, &'static str, &'static
             "A conversion can be repeated after any crash. Its source stays, and its result has the known contents or does not open.",
             "docs/migration.md",
         ),
+        "MIRR" => (
+            "Mirror",
+            "A mirror and its source are one linearizable store, also during a promotion. A mirror stops if its source has another history.",
+            "docs/mirror.md",
+        ),
         "TURN" => (
             "Turns of pods",
             "No pod that a rollout or a scale-down stops takes the majority with it.",

@@ -52,7 +52,7 @@ pub fn save_side_report(plan: &SidePlan, violation: &Violation, name: &str) -> i
     let page = save_file(&dir, &format!("{stem}.html"), &page)?;
     let _ = writeln!(text, "  Report: {} (open it in a browser)", page.display());
     let _ = writeln!(text, "  Reproduce: cargo sim replay {}", path.display());
-    if plan.kind() == SideKind::Migration {
+    if plan.kind() != SideKind::Engine {
         text += "  Add --log to see what the servers log, or --trace for all events.\n";
     }
     Ok(text)
