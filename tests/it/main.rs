@@ -15,6 +15,7 @@ mod format1;
 mod full_disk;
 mod kube;
 mod manual;
+mod mirror;
 mod peers;
 mod program;
 mod protocol;

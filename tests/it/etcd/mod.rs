@@ -10,7 +10,7 @@
 //! `differences` lists the requests with other answers. Further intended differences stand beside the tests.
 
 mod command_lines;
-mod differences;
+pub mod differences;
 pub mod generate;
 mod large_ranges;
 pub mod migration;

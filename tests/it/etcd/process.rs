@@ -19,6 +19,7 @@ use crate::{
 
 /// A running etcd, killed when dropped.
 pub struct Etcd {
+    command: Command,
     process: Child,
     data_dir: PathBuf,
     pub address: String,
@@ -39,7 +40,8 @@ impl Etcd {
         let [address, peer] = free_addresses(2).try_into().unwrap();
         let log = File::create(dir.join("log")).unwrap();
         let [client_url, peer_url] = [&address, &peer].map(|address| format!("http://{address}"));
-        let process = Command::new(program)
+        let mut command = Command::new(program);
+        command
             .arg("--data-dir")
             .arg(&data_dir)
             .args(["--listen-client-urls", &client_url])
@@ -48,14 +50,26 @@ impl Etcd {
             .args(["--initial-advertise-peer-urls", &peer_url])
             .args(["--initial-cluster", &format!("default={peer_url}")])
             .stdout(log.try_clone().unwrap())
-            .stderr(log)
-            .spawn();
-        let process = process.expect("etcd can be started");
+            .stderr(log);
         Some(Etcd {
-            process,
+            process: command.spawn().expect("etcd can be started"),
+            command,
             data_dir,
             address,
         })
+    }
+
+    /// Kills it with SIGKILL.
+    pub fn kill(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+
+    /// Kills it, and starts it again after `prepare` was called for its data directory.
+    pub fn restart(&mut self, prepare: impl FnOnce(&Path)) {
+        self.kill();
+        prepare(&self.data_dir);
+        self.process = self.command.spawn().expect("etcd can be started");
     }
 
     /// Connects as soon as it listens.
@@ -81,8 +95,7 @@ impl Etcd {
 
 impl Drop for Etcd {
     fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        self.kill();
         remove_after_test(self.data_dir.clone());
     }
 }
