@@ -23,6 +23,16 @@ founded: false
 # The number of shards. Raising it from 1 splits the cluster, which cannot be undone.
 shards: 1
 
+# An etcd or SisyphusDB that the cluster follows until its promotion: docs/mirror.md. It needs `initialMembers: 1`.
+mirror:
+  # The client addresses of all its members.
+  from: []
+  # A Secret with its ca.crt and, if `clientCert` is true, the tls.crt and tls.key to present to it.
+  tlsSecretName: ""
+  clientCert: true
+  # A Secret whose entry `user` has NAME:PASSWORD of one of its root users.
+  userSecretName: ""
+
 redis:
   # Serves Redis clients on port 6379, with the encryption and the users of the other clients.
   enabled: false

@@ -20,6 +20,26 @@ client = "{{ include "sisyphus.name" $ }}-{{ $ordinal }}.{{ include "sisyphus.do
 [startup]
 shards = {{ int .Values.shards }}
 {{- end }}
+{{- with .Values.mirror }}
+{{- if .from }}
+{{- if or (ne (int $.Values.initialMembers) 1) (gt (int $.Values.shards) 1) $.Values.backup.restore }}
+{{- fail "mirror.from needs initialMembers=1, shards=1 and no backup.restore: one pod imports the source, and the others join it" }}
+{{- end }}
+
+[mirror]
+from = {{ toJson .from }}
+{{- if .tlsSecretName }}
+trusted_ca_file = "/etc/sisyphus-source-tls/ca.crt"
+{{- if dig "clientCert" true . }}
+cert_file = "/etc/sisyphus-source-tls/tls.crt"
+key_file = "/etc/sisyphus-source-tls/tls.key"
+{{- end }}
+{{- end }}
+{{- if .userSecretName }}
+user_file = "/etc/sisyphus-source-user/user"
+{{- end }}
+{{- end }}
+{{- end }}
 {{- with .Values.limits }}
 
 [limits]

@@ -48,5 +48,9 @@
 {{- $volume := ternary "generated" (ternary "secret" "accepted" (eq $at 0)) (eq $secret (include "sisyphus.generatedSecret" $)) }}
 {{- if ne $secret "-" }}{{ $_ := set $volumes $volume $secret }}{{ end }}
 {{- end }}
+{{- if (.Values.mirror).from }}
+{{- with .Values.mirror.tlsSecretName }}{{ $_ := set $volumes "source-tls" . }}{{ end }}
+{{- with .Values.mirror.userSecretName }}{{ $_ := set $volumes "source-user" . }}{{ end }}
+{{- end }}
 {{- toJson $volumes }}
 {{- end }}

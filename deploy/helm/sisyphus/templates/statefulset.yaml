@@ -102,7 +102,8 @@ spec:
               port: metrics
             periodSeconds: 2
             timeoutSeconds: 2
-            failureThreshold: 150
+            {{- /* A mirror imports its source before, and gets an hour. */}}
+            failureThreshold: {{ if (.Values.mirror).from }}1800{{ else }}150{{ end }}
             terminationGracePeriodSeconds: 60
           # Independent of the quorum: the loss of a quorum must not restart the remaining nodes.
           livenessProbe:
