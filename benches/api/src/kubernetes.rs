@@ -56,13 +56,15 @@ const RATE_MIN: f64 = 100.0;
 const LISTS_PER_COMPACTION: usize = 10;
 
 /// A run of the mix.
-struct Mix<'a> {
-    store: &'a Store,
+pub struct Mix<'a> {
+    /// The store that its requests go to.
+    pub store: &'a Store,
     /// The mod revision of each object.
     revisions: Vec<Cell<i64>>,
     /// The time at which the last update of each key was due.
     due: RefCell<HashMap<Vec<u8>, Instant>>,
-    updates: RefCell<Vec<Duration>>,
+    /// The latency of each update.
+    pub updates: RefCell<Vec<Duration>>,
     events: RefCell<Vec<Duration>>,
     /// The lease of the events of Kubernetes.
     lease: i64,
@@ -70,10 +72,21 @@ struct Mix<'a> {
 
 /// The times of some updates.
 #[derive(Clone, Copy)]
-struct UpdateSchedule {
+pub struct UpdateSchedule {
     began: Instant,
     interval: Duration,
     count: usize,
+}
+
+impl UpdateSchedule {
+    /// Returns those of so many updates per second.
+    pub fn from_now(rate: f64, time: Duration) -> UpdateSchedule {
+        UpdateSchedule {
+            began: Instant::now(),
+            interval: Duration::from_secs_f64(1.0 / rate),
+            count: (rate * time.as_secs_f64()) as usize,
+        }
+    }
 }
 
 fn resource(number: usize) -> String {
@@ -134,7 +147,7 @@ pub async fn capacity(store: &Store, size: Size) -> Result<Vec<Figure>> {
 
 impl<'a> Mix<'a> {
     /// Creates the objects.
-    async fn prepare(store: &'a Store, size: Size) -> Result<Mix<'a>> {
+    pub async fn prepare(store: &'a Store, size: Size) -> Result<Mix<'a>> {
         let mix = Mix {
             store,
             revisions: vec![Cell::new(0); OBJECTS * size.scale],
@@ -148,7 +161,7 @@ impl<'a> Mix<'a> {
     }
 
     /// Runs the mix at a rate of updates per second, and records its latencies. Returns the figures of the servers' resources.
-    async fn run(
+    pub async fn run(
         &self,
         rate: f64,
         time: Duration,
@@ -164,13 +177,9 @@ impl<'a> Mix<'a> {
             streams.push(Stream::open(self.store, number, vec![watch]).await?);
         }
         let meter = LoadMeter::start(self.store.pids(), counted)?;
-        let schedule = UpdateSchedule {
-            began: Instant::now(),
-            interval: Duration::from_secs_f64(1.0 / rate),
-            count: (rate * time.as_secs_f64()) as usize,
-        };
+        let schedule = UpdateSchedule::from_now(rate, time);
         tokio::select! {
-            done = try_join_all((0..WRITERS).map(|it| self.write(it, schedule))) => drop(done?),
+            done = self.write_all(schedule) => done?,
             failed = try_join_all(streams.into_iter().map(|it| self.watch(it))) => drop(failed?),
             failed = self.list(schedule.began) => failed?,
         }
@@ -216,6 +225,12 @@ impl<'a> Mix<'a> {
         let header = response.header.filter(|_| response.succeeded);
         self.revisions[object].set(header.ok_or("an update has failed")?.revision);
         Ok(())
+    }
+
+    /// Makes the updates alone, without watches, lists and compactions.
+    pub async fn write_all(&self, schedule: UpdateSchedule) -> Result<()> {
+        let writers = (0..WRITERS).map(|it| self.write(it, schedule));
+        try_join_all(writers).await.map(drop)
     }
 
     /// Makes one writer's share of the updates.

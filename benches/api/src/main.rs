@@ -12,6 +12,7 @@ mod floor;
 mod kubernetes;
 mod leases;
 mod lists;
+mod mirror;
 mod redis;
 mod table;
 mod watches;
@@ -22,7 +23,7 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{Parser, builder::RangedU64ValueParser};
 use sisyphus_bench_api::{
-    Figure, Result, cluster, counts, figure, load, probes, signals::Signals, store, usage,
+    Figure, Result, cluster, counts, figure, load, probes, signals::Signals, store, text, usage,
 };
 
 use self::{
@@ -64,6 +65,9 @@ struct Options {
     /// bpftrace, the symbols of the C library, and programs without link-time optimisation
     #[arg(long)]
     counts: bool,
+    /// Measures a mirror of etcd instead of the workloads, in one round at the first scale
+    #[arg(long, requires = "etcd", conflicts_with = "counts")]
+    mirror: bool,
     /// Draws the ratios to etcd into this SVG file
     #[arg(long, value_name = "FILE", requires = "etcd")]
     chart: Option<PathBuf>,
@@ -124,6 +128,9 @@ async fn compare(options: Options) -> Result<()> {
     for program in [&benchmark.sisyphus].into_iter().chain(&benchmark.etcd) {
         println!("{}", program.version()?);
     }
+    if options.mirror {
+        return benchmark.measure_mirror().await;
+    }
     print!("{}", table::heading(&options.scale));
     let is_chosen = |it: &&Workload| options.only.iter().any(|text| it.name.contains(text));
     let mut results = Vec::new();
@@ -144,6 +151,24 @@ async fn compare(options: Options) -> Result<()> {
 }
 
 impl BenchmarkRun {
+    /// Prints the figures of a mirror.
+    async fn measure_mirror(&mut self) -> Result<()> {
+        let size = Size {
+            scale: self.options.scale[0],
+            load: Duration::from_secs(self.options.seconds),
+            counted: &[],
+        };
+        let programs = [
+            self.etcd.as_ref().ok_or("a mirror needs --etcd")?,
+            &self.sisyphus,
+        ];
+        let print =
+            |it: Figure| println!("{:<52} {:>8} {}", it.name, text(Some(it.value)), it.unit);
+        let running = mirror::measure(programs, &self.options.dir, size, print);
+        let ended = self.signals.interrupt(running).await;
+        ended.unwrap_or_else(|| std::process::exit(130))
+    }
+
     /// Runs all rounds of a workload, in turns with its baselines.
     async fn measure(&mut self, workload: Workload) -> Result<Vec<WorkloadResult>> {
         let scales = self.options.scale.clone();
