@@ -222,6 +222,13 @@ impl WatchFollower<'_> {
             }
             return Ok(());
         }
+        // A mirror that keeps up would hide a promotion that does not wait for the last revisions.
+        let mirror = self.leader.mirror;
+        if rare::buggify("follow late")
+            && (mirror.state().source).is_some_and(|it| it.phase == MirrorPhase::Promoting)
+        {
+            mirror.link.clock.sleep(Duration::from_millis(200)).await;
+        }
         for event in response.events {
             self.add(change_event(event)).await?;
         }

@@ -33,12 +33,16 @@ use super::{
     MirrorRun,
     history::{AnswerClaim, SeenAnswer},
     machines::SiteMachine,
+    plan::PromotionStep,
 };
 
 /// The numbers of the clients that write and read, of those that hold leases, and of the keys of the former.
 const WRITERS: u64 = 4;
 const HOLDERS: u64 = 2;
 const KEYS: u64 = 5;
+
+/// The number of the writers that turn to the source during a promotion.
+const RACERS: u64 = 2;
 
 /// The timeout of a request.
 pub(super) const TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -71,12 +75,14 @@ pub(super) fn start(run: &Arc<MirrorRun>) -> Vec<JoinHandle<()>> {
             while !client.run.is_over() {
                 match client.rng.below(20) {
                     _ if number >= WRITERS => client.hold_lease().await,
+                    _ if client.races_fence() => client.write().await,
                     0 => client.compact().await,
                     1 => client.delete_all().await,
                     2..10 => client.read().await,
                     _ => client.write().await,
                 }
-                sleep(Duration::from_millis(client.rng.below(120))).await;
+                let pause_ms = if client.races_fence() { 4 } else { 120 };
+                sleep(Duration::from_millis(client.rng.below(pause_ms))).await;
             }
         })
     };
@@ -158,10 +164,16 @@ pub(super) fn revision_in(header: Option<pb::ResponseHeader>) -> i64 {
 }
 
 impl RoamingClient {
+    /// Returns true while this client keeps the source busy, so that revisions are on their way when the fence arrives.
+    fn races_fence(&self) -> bool {
+        let step = *self.run.step.borrow();
+        self.number < RACERS && matches!(step, Some(PromotionStep::Command | PromotionStep::Hold))
+    }
+
     /// Chooses the machine for the next request. Returns it with a name of the request.
     fn next_request(&mut self, kind: &str) -> (Arc<SiteMachine>, String) {
         let has_mirror = self.run.mirror.servers().next().is_some();
-        let site = if has_mirror && self.rng.chance(0.6) {
+        let site = if has_mirror && !self.races_fence() && self.rng.chance(0.6) {
             &self.run.mirror
         } else {
             &self.run.source
