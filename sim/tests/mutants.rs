@@ -48,9 +48,8 @@ cargo() {
 
     /// The directory of the programs of this `cargo test`: `target/debug`.
     fn program_dir() -> PathBuf {
-        let test = std::env::current_exe().expect("the path of this program");
-        let deps = test.parent().expect("the directory of this program");
-        deps.parent().unwrap_or(deps).to_owned()
+        let program = Path::new(env!("CARGO_BIN_EXE_sim"));
+        program.parent().expect("a directory").to_owned()
     }
 
     fn hunt_canaries() -> Vec<MutantResult> {
