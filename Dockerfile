@@ -5,7 +5,7 @@
 #   docker run --rm --entrypoint sicli sisyphus --help
 #   docker build --target etcd -t sisyphus/etcd .       in the place of etcd's image: docs/migration.md#kubeadm
 
-FROM rust:1.95.0-bookworm AS build
+FROM rust:1.100.1-bookworm AS build
 WORKDIR /build
 COPY . .
 # Static with glibc: `scratch` has no loader and no libraries. Since glibc 2.34 the resolver's "files"

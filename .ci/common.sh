@@ -107,7 +107,7 @@ need_conda() {
 # need_rust [COMPONENT...]: installs a C compiler and missing components of Rust. The choice of Rust's version is the user's.
 need_rust() {
   local component
-  is_present cargo || fail "cargo is not installed: install Rust 1.90 or newer"
+  is_present cargo || fail "cargo is not installed: install Rust 1.100 or newer"
   need_debian cc=build-essential git
   for component; do
     cargo "${component#rust}" --version >/dev/null 2>&1 || rustup component add "$component"

@@ -8,7 +8,7 @@ from typing import Any
 
 Json = Any
 
-FORMAT_VERSION = 57
+FORMAT_VERSION = 61
 VALUE_KINDS = {"function", "constant", "static"}
 
 
@@ -27,7 +27,7 @@ class Crate:
         version = document.get("format_version")
         if version != FORMAT_VERSION:
             raise InputError(
-                f"{file} has format {version}, but only {FORMAT_VERSION} is known. Use Rust 1.95, or adapt "
+                f"{file} has format {version}, but only {FORMAT_VERSION} is known. Use Rust 1.100, or adapt "
                 ".ci/api-check to the changelog of the crate rustdoc-types and raise FORMAT_VERSION"
             )
         self.index: dict[int, Json] = {int(id): item for id, item in document["index"].items()}

@@ -19,7 +19,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       # .ci/api reads rustdoc's JSON, whose format changes between releases of Rust.
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       - run: .ci/run
 
   macos:
@@ -29,6 +29,7 @@ jobs:
       - uses: actions/checkout@v4
       # The runner has Chrome.
       - run: brew install etcd
+      - run: rustup default 1.100
       - run: cargo test
 
   extended:
@@ -40,6 +41,10 @@ jobs:
         with:
           # `cargo install --git` cannot read a shallow clone.
           fetch-depth: 0
+      - run: rustup default 1.100
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       # The runner has cgroup v2, so the scenarios run on kind.
       - run: |
           mkdir -p -m 777 target/kind-shared

@@ -12,7 +12,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       # The version of the checks, so that the same commit gives the same files.
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       - run: deploy/release --tag "$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v4
         with:
@@ -25,7 +25,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       - run: .ci/run
 
   # The only job that may write, and it runs no code of the repository or its dependencies.

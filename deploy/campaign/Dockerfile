@@ -2,7 +2,7 @@
 #
 #   docker build --file deploy/campaign/Dockerfile --build-arg COMMIT="$(git rev-parse --short HEAD)" --tag sisyphus-sim .
 
-FROM rust:1.95.0-bookworm AS build
+FROM rust:1.100.1-bookworm AS build
 WORKDIR /build
 COPY . .
 # The findings name it, because the image has no repository.

@@ -252,7 +252,11 @@ fn restarted(config: &Config, owner: &Identity) -> LocalMember {
         node,
         data_dir_id,
         members: Members::founding(known.cloned()),
-        founders: Some(founders).filter(|_| is_founder).unwrap_or_default(),
+        founders: if is_founder {
+            founders
+        } else {
+            Default::default()
+        },
     }
 }
 

@@ -42,7 +42,7 @@ pub(super) async fn users(store: &BboltFile) -> Result<ImportedUsers, ImportErro
         let user = user.map_err(|error| wrong(error.to_string()))?;
         // A user with an empty hash is locked out, but can be given a password.
         let has_none = user.options.is_some_and(|options| options.no_password);
-        let password = Some(user.password).filter(|_| !has_none);
+        let password = (!has_none).then_some(user.password);
         let roles = user.roles.into_iter().collect();
         let name = name(&record.key, &user.name).map_err(wrong)?;
         found.users.insert(name, (password, roles));

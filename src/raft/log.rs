@@ -87,7 +87,7 @@ impl RaftLog {
     pub fn memberships_since(&self, index: Index) -> impl Iterator<Item = &Membership> {
         let until = self.memberships.partition_point(|(at, _)| *at <= index);
         let later = self.memberships.range(until.saturating_sub(1)..);
-        let base = Some(&self.base.membership).filter(|_| until == 0);
+        let base = (until == 0).then_some(&self.base.membership);
         base.into_iter()
             .chain(later.map(|(_, membership)| membership))
     }

@@ -273,7 +273,7 @@ impl SharedState {
     /// Reports this log to a replica that is refused a pre-vote, if this replica could lead, or the other is the only voter.
     pub fn report_log(&mut self, to: NodeId) {
         let is_needed = self.is_eligible() || self.membership().electors().eq([to]);
-        let own = Some(self.durable_end()).filter(|_| is_needed);
+        let own = is_needed.then(|| self.durable_end());
         let last = own.unwrap_or_default().max(NO_LOG);
         if self.roll_call.is_enabled() {
             self.send_in(last.term, to, Body::PreVote { last });

@@ -4,7 +4,7 @@
 #
 #   BIN=target/release/sisyphus tests/clients/examples.sh [bash|python|javascript|rust|go]...
 #
-# Requires curl and jq, python3, npm, cargo and protoc, go. The libraries are downloaded from PyPI, npm and crates.io to WORK,
+# Requires curl and jq, python3, Node.js 26, cargo and protoc, go. The libraries are downloaded from PyPI, npm and crates.io to WORK,
 # which later runs reuse. Go's library is expected in GOCODE, where Debian's golang-etcd-server-dev has it.
 # shellcheck disable=SC2317 # the functions run_… are called by name
 set -u

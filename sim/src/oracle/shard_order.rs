@@ -114,7 +114,7 @@ impl MergedOrder {
                 self.check_reached(shard, applied)?;
                 let first = revision + 1 - Revision::from(count);
                 self.allocations.entry(revision).or_insert((first, shard));
-                awaited = Some(shard).filter(|_| count > 0);
+                awaited = (count > 0).then_some(shard);
             }
             Some(ShardCommand::Report(shard, report)) => {
                 self.check_reached(shard, report.revision)?
@@ -133,7 +133,7 @@ impl MergedOrder {
                 || format!("entry {at} gives up the keys of {shard} before its first entry"),
             )?;
         }
-        let data = Some(execution.data.clone()).filter(|_| !execution.is_declined);
+        let data = (!execution.is_declined).then_some(execution.data.clone());
         let entry = OrderedEntry {
             at,
             command: command(execution, data.unwrap_or_default()),

@@ -31,7 +31,7 @@ pub(super) fn check_members(rosters: &[(NodeId, Roster)]) -> OracleResult {
     // Until a member has started by an entry of the log, the founders have the lists of their own configurations.
     let is_replicated = |roster: &Roster| roster.members.iter().any(|member| member.started);
     let part = |roster: &Roster| {
-        let members = Some(roster.members.clone()).filter(|_| is_replicated(roster));
+        let members = is_replicated(roster).then_some(roster.members.clone());
         (roster.membership.clone(), members)
     };
     let parts = rosters.windows(2);

@@ -45,7 +45,7 @@ pub(super) fn mark_illegal(operations: &mut [ClientOperation]) {
 
 /// The time and the revision of a response.
 fn response(op: &ClientOperation) -> Option<(u64, u64)> {
-    Some((op.to?, op.revision?)).filter(|_| op.result == Certainty::Done)
+    (op.result == Certainty::Done).then_some((op.to?, op.revision?))
 }
 
 /// Sets the linearization points of all legal operations.

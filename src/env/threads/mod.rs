@@ -32,7 +32,7 @@ use std::{
     task::{Context, Poll},
 };
 
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, RecursiveRwLock};
 use tokio::{
     runtime::{Builder, Handle, Runtime},
     task::JoinSet,
@@ -58,7 +58,7 @@ struct ServingThreads {
     loads: Vec<ThreadLoad>,
     /// True once the first runtime shuts down, whose timers would then panic in the tasks of other threads. Each thread holds
     /// its own lock during a poll.
-    is_closed: Vec<RwLock<bool>>,
+    is_closed: Vec<RecursiveRwLock<bool>>,
 }
 
 /// Tasks that move together.
@@ -78,7 +78,7 @@ pub fn serving_runtime(count: usize) -> io::Result<Runtime> {
         let threads = Arc::new(ServingThreads {
             runtimes: vec![OnceLock::new(); count],
             loads: (0..count).map(|_| ThreadLoad::default()).collect(),
-            is_closed: (0..count).map(|_| RwLock::new(false)).collect(),
+            is_closed: (0..count).map(|_| RecursiveRwLock::new(false)).collect(),
         });
         threads.runtimes[0].get_or_init(|| Some(runtime.handle().clone()));
         BALANCER.set(Some(Balancer::new(threads.clone(), 0)));
@@ -201,7 +201,7 @@ impl MovableGroup {
         future: &mut BoxedFuture<T>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<T>> {
-        let is_closed = self.threads.is_closed[self.thread.load(Relaxed)].read_recursive();
+        let is_closed = self.threads.is_closed[self.thread.load(Relaxed)].read();
         if *is_closed {
             return Poll::Pending;
         }

@@ -63,7 +63,7 @@ impl RecentWork {
     /// Counts the end of a request.
     pub fn end(&self) {
         self.is_known.store(true, Relaxed);
-        let _ = (self.large).fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1));
+        let _ = (self.large).try_update(Relaxed, Relaxed, |count| count.checked_sub(1));
     }
 
     /// Executes a read.

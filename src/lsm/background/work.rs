@@ -144,7 +144,11 @@ impl WorkState {
         let mut changes = self.changes.subscribe();
         // The committer may have ended already.
         let _ = self.requests.send(CommitRequest::Close).await;
-        while self.tasks.load(Ordering::SeqCst) > 0 && changes.changed().await.is_ok() {}
+        while self.tasks.load(Ordering::SeqCst) > 0 {
+            if changes.changed().await.is_err() {
+                break;
+            }
+        }
     }
 
     /// True once the database is closed.

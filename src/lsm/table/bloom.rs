@@ -123,13 +123,12 @@ fn probed(hash: u64, probes: u8) -> impl Iterator<Item = usize> {
 /// Hashes a key to 64 bits that depend on every bit of it. Frozen: filters on disk use it.
 fn hash(key: &[u8]) -> u64 {
     let mut state = fold(key.len() as u64 ^ MULTIPLIERS[1], MULTIPLIERS[0]);
-    let mut words = key.chunks_exact(8);
-    for word in &mut words {
-        let word = u64::from_le_bytes(word.try_into().expect("eight bytes"));
-        state = fold(state ^ word, MULTIPLIERS[0]);
+    let (words, rest) = key.as_chunks();
+    for word in words {
+        state = fold(state ^ u64::from_le_bytes(*word), MULTIPLIERS[0]);
     }
     let mut last = [0; 8];
-    last[..words.remainder().len()].copy_from_slice(words.remainder());
+    last[..rest.len()].copy_from_slice(rest);
     state = fold(state ^ u64::from_le_bytes(last), MULTIPLIERS[1]);
     fold(state ^ MULTIPLIERS[0], MULTIPLIERS[1])
 }

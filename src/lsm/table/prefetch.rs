@@ -44,7 +44,7 @@ impl PrefetchBudget {
     /// Counts a key. False if it may not be prefetched.
     pub(crate) fn take(&self) -> bool {
         let less = |keys: u32| keys.checked_sub(1);
-        self.0.fetch_update(Relaxed, Relaxed, less).is_ok()
+        self.0.try_update(Relaxed, Relaxed, less).is_ok()
     }
 }
 

@@ -86,8 +86,8 @@ impl Reader {
         }
         let (nothing, mut slices) = (TxnOverlay::new(), Slices::restarting(&self.turns));
         let part = mvcc::part(!query.keys_only && !query.count_only);
-        let hot_ranges = Some(&self.caches.hot)
-            .filter(|_| has_events && may_be_long(query) && self.recent.reaches(&keys, at));
+        let hot_ranges = (has_events && may_be_long(query) && self.recent.reaches(&keys, at))
+            .then_some(&self.caches.hot);
         let cached = match hot_ranges {
             Some(hot) => hot.get(&keys, at, part, &self.recent, &mut slices).await,
             None => None,

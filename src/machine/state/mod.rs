@@ -194,15 +194,14 @@ pub(crate) fn mix(hash: u64, word: u64) -> u64 {
 /// The length first, so that where one piece ends and the next begins is part of the hash.
 pub(crate) fn mix_bytes(hash: u64, bytes: &[u8]) -> u64 {
     let hash = mix(hash, bytes.len() as u64);
-    let mut words = bytes.chunks_exact(8);
-    let hash = words.by_ref().fold(hash, |hash, word| {
-        mix(
-            hash,
-            u64::from_le_bytes(word.try_into().expect("eight bytes")),
-        )
-    });
+    let (words, rest) = bytes.as_chunks();
+    let hash = words
+        .iter()
+        .copied()
+        .map(u64::from_le_bytes)
+        .fold(hash, mix);
     let mut last = [0; 8];
-    last[..words.remainder().len()].copy_from_slice(words.remainder());
+    last[..rest.len()].copy_from_slice(rest);
     mix(hash, u64::from_le_bytes(last))
 }
 

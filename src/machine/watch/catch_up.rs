@@ -53,13 +53,7 @@ impl HistoryCache {
     pub fn new(bytes_max: usize) -> Self {
         let bytes_max = rare::bound("the size of the cached history", bytes_max, 256);
         let (hasher, lifecycle) = (Default::default(), DefaultLifecycle::default());
-        let versions = Cache::with(
-            1 << 10,
-            bytes_max as u64 / 2,
-            VersionWeight,
-            hasher,
-            lifecycle,
-        );
+        let versions = Cache::with(bytes_max as u64 / 2, VersionWeight, hasher, lifecycle);
         HistoryCache {
             segments: Mutex::new(Segments::new(bytes_max)),
             reading: Semaphore::new(1),

@@ -95,7 +95,7 @@ fn decode(bytes: Bytes) -> Result<Option<BboltMeta>, DecodeError> {
         pages,
         transaction,
     };
-    Ok(Some(meta).filter(|_| is_known && is_intact && has_size))
+    Ok((is_known && is_intact && has_size).then_some(meta))
 }
 
 /// Returns the FNV-1a hash of some bytes, in 64 bits.

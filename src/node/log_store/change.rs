@@ -183,9 +183,7 @@ fn base_in(input: &mut Decoder) -> Result<Base, DecodeError> {
 
 fn numbers(pair: [u64; 2]) -> [u8; 16] {
     let mut out = [0; 16];
-    for (slot, number) in out.chunks_exact_mut(8).zip(pair) {
-        slot.copy_from_slice(&number.to_le_bytes());
-    }
+    out.copy_from_slice(pair.map(u64::to_le_bytes).as_flattened());
     out
 }
 

@@ -385,7 +385,7 @@ fn run_units(mut workspace: Workspace, units: &[Arc<WorkUnit>]) -> RunEnd {
                 refusal_of(unit, refusal)
             }
             Some(UnitAbort::Lacks(lacking)) => {
-                shortage = Some(lacking).filter(|_| frames.is_empty());
+                shortage = frames.is_empty().then_some(lacking);
                 break;
             }
         };

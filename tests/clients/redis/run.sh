@@ -3,7 +3,7 @@
 #
 #   BIN=target/release/sisyphus tests/clients/redis/run.sh       `sicli` must be beside BIN; SHARDS=4 splits the cluster
 #
-# Requires python3, npm, jq and redis-cli. The libraries are downloaded to WORK, which later runs reuse. Uses 9 ports from PORT on.
+# Requires python3, Node.js 26, jq and redis-cli. The libraries are downloaded to WORK, which later runs reuse. Uses 9 ports from PORT on.
 set -euo pipefail
 
 BIN=$(realpath "${BIN:?set it to the program to test}")

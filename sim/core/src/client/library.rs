@@ -62,7 +62,7 @@ async fn follow_links(world: &World) {
         return pending().await;
     }
     let (net, own) = (NetSim::current(), madsim::plugin::node());
-    for step in 0.. {
+    for step in 0..=u64::MAX {
         tokio::time::sleep(RETRANSMISSION).await;
         for node in world.node_ids() {
             let Some(server) = world.sim_node(node) else {

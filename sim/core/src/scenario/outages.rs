@@ -140,7 +140,7 @@ impl Judge {
         self.owe(node, &what, ready).await?;
         // A single voter needs no other one. The voters of a shard that has executed nothing yet are not known here.
         let is_lost = world.group(lost, |group| group.membership.voters.len() != 1);
-        let leaderless = Some(lost).filter(|_| is_lost).into_iter().collect();
+        let leaderless = is_lost.then_some(lost).into_iter().collect();
         self.check_health(&Ailments {
             leaderless,
             ..Ailments::default()

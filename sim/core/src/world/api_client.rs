@@ -238,7 +238,8 @@ impl ApiClient {
     /// Returns the node that the client is beside, if any.
     fn home(&self) -> Option<NodeId> {
         let mut habits = draw(self.world.seed.get(), HOME, self.number);
-        Some(self.any_node(&mut habits)).filter(|_| habits.chance(0.5))
+        let node = self.any_node(&mut habits);
+        habits.chance(0.5).then_some(node)
     }
 
     fn any_node(&self, rng: &mut Rng) -> NodeId {

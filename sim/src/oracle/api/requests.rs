@@ -192,8 +192,8 @@ impl<'a> Translation<'a> {
         );
         Op::PutLeased {
             key: self.keys(&put.key, &Bytes::new()).start,
-            value: Some(self.value(&put.value)).filter(|_| !put.ignore_value),
-            lease: Some(put.lease).filter(|_| !put.ignore_lease),
+            value: (!put.ignore_value).then_some(self.value(&put.value)),
+            lease: (!put.ignore_lease).then_some(put.lease),
             want_previous: put.prev_kv,
         }
     }

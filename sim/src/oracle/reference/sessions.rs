@@ -44,7 +44,7 @@ impl ReferenceSessions {
         };
         let start = self.starts.entry(id.client).or_default();
         *start = command.session_start.max(*start);
-        let group = Some(executed.group).filter(|_| self.is_split);
+        let group = self.is_split.then_some(executed.group);
         let is_first = match group {
             None => self.is_first(id, command.session_start, index),
             Some(_) => {

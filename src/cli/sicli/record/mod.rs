@@ -146,7 +146,7 @@ async fn accept(
     listener: TcpListener,
 ) {
     let etcd = Arc::new(EtcdProxy::new(recording.clone(), links.clone()));
-    for client in 0.. {
+    for client in 0..=u64::MAX {
         // A connection that fails at once concerns its client alone.
         let Ok((stream, _)) = listener.accept().await else {
             continue;

@@ -265,9 +265,8 @@ fn split_tag(input: &[u8]) -> Option<(usize, bool, &[u8])> {
 /// Returns the length of the common prefix of two keys.
 pub(super) fn common_prefix(a: &[u8], b: &[u8]) -> usize {
     let mut common = 0;
-    for (a, b) in a.chunks_exact(8).zip(b.chunks_exact(8)) {
-        let word = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().expect("eight bytes"));
-        let difference = word(a) ^ word(b);
+    for (a, b) in a.as_chunks().0.iter().zip(b.as_chunks().0) {
+        let difference = u64::from_le_bytes(*a) ^ u64::from_le_bytes(*b);
         if difference != 0 {
             return common + difference.trailing_zeros() as usize / 8;
         }

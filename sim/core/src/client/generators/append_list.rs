@@ -65,7 +65,7 @@ impl Generator for AppendLists {
             if let ClientRequest::Read { freshness, .. } = &mut request {
                 *freshness = context.freshness;
             }
-            let call = Some(call).filter(|_| context.freshness == Freshness::Linearizable);
+            let call = (context.freshness == Freshness::Linearizable).then_some(call);
             return GeneratedOp { request, call };
         }
         let call = Call::CompareAndSet {

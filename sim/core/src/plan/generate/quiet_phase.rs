@@ -66,11 +66,11 @@ pub(super) fn choose(plan: &mut Plan, rng: &mut Rng) -> Option<OutageKind> {
         }
         _ if plan.nodes == 3 && rng.chance(HASTY_REMOVAL) => Some(OutageKind::Node),
         _ if has_peers && rng.chance(LASTING_CLONE) => {
-            Some(OutageKind::Clone).filter(|_| Feature::Clones.is_enabled())
+            Feature::Clones.is_enabled().then_some(OutageKind::Clone)
         }
-        _ if has_peers && rng.chance(DIVIDED_FOUNDERS) => {
-            Some(OutageKind::DividedFounders).filter(|_| Feature::ForeignClusters.is_enabled())
-        }
+        _ if has_peers && rng.chance(DIVIDED_FOUNDERS) => Feature::ForeignClusters
+            .is_enabled()
+            .then_some(OutageKind::DividedFounders),
         _ if plan.nodes >= 2 && rng.chance(SLOW_DISKS) => Some(OutageKind::SlowDisks),
         _ => None,
     };

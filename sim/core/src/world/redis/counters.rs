@@ -82,7 +82,7 @@ impl StringClient {
             self.world.redis.ledger.lock().counter(&used.key).possible -= i64::from(has_no_effect);
             return check_unserved(reply);
         };
-        let text = Some(value.to_string()).filter(|_| *reply != RedisReply::Null);
+        let text = (*reply != RedisReply::Null).then_some(value.to_string());
         self.show(command, &used.key, text.as_deref(), used.fresh);
         let floor = std::mem::replace(&mut used.floor, value);
         let mut ledger = self.world.redis.ledger.lock();

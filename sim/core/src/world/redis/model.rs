@@ -161,7 +161,7 @@ impl RedisModel {
             value: value.into(),
             has_deadline: has("EX") || has("KEEPTTL") && old.is_some_and(|it| it.has_deadline),
         };
-        self.put(self.database, key, Some(new).filter(|_| is_done));
+        self.put(self.database, key, is_done.then_some(new));
         match is_done {
             _ if has("GET") => shown,
             true => ok(),
