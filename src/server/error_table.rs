@@ -47,6 +47,8 @@ fn errors() -> Vec<(GatewayError, bool)> {
         GatewayError::Invalid(text().into()),
         GatewayError::Unavailable(text().into()),
         GatewayError::Unavailable(Reason::ShardBehind(ShardId(2))),
+        GatewayError::Invalid(Reason::ReadOnly(text())),
+        GatewayError::Invalid(Reason::Fenced),
         GatewayError::NoSpace,
         GatewayError::TooLarge(text()),
         GatewayError::Unknown(text().into()),

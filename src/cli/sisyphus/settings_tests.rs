@@ -26,7 +26,8 @@ const LINES: [&str; 3] = [
      --console-host=console.example.com --watch-progress-interval-ms=1s --backup-to=backups --backup-every=1h \
      --backup-keep=3 --backup-archive-log=false --snapshot-format=etcd",
     "--join=a:2 --join-user-file=user --name=c --advertise=c:1,c:2 --peer-cert-file=cert --peer-key-file=key \
-     --peer-trusted-ca-file=ca --peer-cert-allowed-hostname=a,b",
+     --peer-trusted-ca-file=ca --peer-cert-allowed-hostname=a,b --mirror-from=etcd:2379 --mirror-user-file=root \
+     --mirror-cacert=etcd-ca --mirror-cert=etcd-cert --mirror-key=etcd-key",
     "--node-id-from-hostname --member=1=a:1,a:2;2=b:1,b:2 --listen-grpc=b:3 --listen-http=b:4",
 ];
 

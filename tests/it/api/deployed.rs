@@ -130,7 +130,9 @@ async fn exported() -> BTreeSet<String> {
 
 #[tokio::test]
 async fn every_metric_in_the_dashboard_the_alerts_and_the_manual_is_exported() {
-    let exported = exported().await;
+    let mut exported = exported().await;
+    // `tests/it/mirror` finds those that only a mirror exports.
+    exported.extend(["seconds", "revisions"].map(|it| format!("sisyphus_mirror_lag_{it}")));
     for (place, text) in [("dashboard", DASHBOARD), ("alerts", ALERTS)] {
         let named = metrics(text);
         assert!(

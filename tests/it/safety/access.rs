@@ -24,6 +24,9 @@ use sisyphus::{
         ListRequest, PlaceRequest, SplitRequest, place_request, shards_client::ShardsClient,
     },
 };
+use sisyphus_proto::generated::mirror::{
+    CancelPromotionRequest, PromoteRequest, VerifyRequest, mirror_client::MirrorClient,
+};
 use tokio::io::AsyncReadExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, transport::Endpoint};
@@ -102,6 +105,15 @@ async fn try_every_row(nobody: &Caller, joe: &Caller) {
         };
         assert!(refused.message().contains(refusal), "{refused:?}");
         let mut refusals = super::repair_calls::refusals(channel.clone(), caller).await;
+        let mut mirror = MirrorClient::new(channel.clone());
+        let verify = as_caller(caller, VerifyRequest::default());
+        let promote = as_caller(caller, PromoteRequest::default());
+        let cancel = as_caller(caller, CancelPromotionRequest {});
+        refusals.extend([
+            mirror.verify(verify).await.unwrap_err(),
+            mirror.promote(promote).await.unwrap_err(),
+            mirror.cancel_promotion(cancel).await.unwrap_err(),
+        ]);
         let mut shards = ShardsClient::new(channel);
         let listed = shards.list(as_caller(caller, ListRequest::default())).await;
         assert_eq!(listed.is_ok(), permitted.contains(&Open::Users));
@@ -138,14 +150,17 @@ fn every_method_and_route_is_tried() {
     let methods: BTreeSet<String> = methods.map(|method| method.name().to_owned()).collect();
     let tried = METHODS.iter().map(|(name, ..)| *name).chain([
         "RangeStream",
+        "CancelPromotion",
         "KeepReplica",
         "List",
         "Place",
+        "Promote",
         "RebuildAfter",
         "Reconcile",
         "RecoverShard",
         "Split",
         "SystemVoters",
+        "Verify",
     ]);
     assert_eq!(methods, tried.map(String::from).collect());
     // `tests/tidy` checks that the description has all routes.
