@@ -65,7 +65,7 @@ enum WatchEnd {
 struct WatchFollower<'a> {
     leader: &'a MirrorLeader<'a>,
     member: &'a SourceMember<'a>,
-    /// The comparison of the revision at which the watch begins; `None` once it has succeeded.
+    /// The comparison of the revisions with which the watch begins; `None` once it has succeeded.
     continuity: Option<Continuity>,
     /// The revision whose events are arriving.
     open: Option<RevisionEncoder>,
@@ -140,7 +140,7 @@ impl MirrorLeader<'_> {
         }
         let continuity = Continuity::of(&reader, source.kind, applied - source.gap).await;
         let continuity = continuity.map_err(setback)?;
-        let watch = member.watch(continuity.revision, ALL).await?;
+        let watch = member.watch(continuity.first, ALL).await?;
         let follower = WatchFollower {
             leader: self,
             member: &member,
@@ -232,7 +232,7 @@ impl WatchFollower<'_> {
         for event in response.events {
             self.add(change_event(event)).await?;
         }
-        if !response.fragment {
+        if !response.fragment && !self.continuity.as_ref().is_some_and(Continuity::is_pending) {
             self.end_comparison().await?;
             self.close().await?;
         }
@@ -253,11 +253,7 @@ impl WatchFollower<'_> {
 
     async fn add(&mut self, event: ChangeEvent) -> Result<(), WatchEnd> {
         let revision = event.revision;
-        if let Some(continuity) = self
-            .continuity
-            .as_mut()
-            .filter(|it| it.revision == revision)
-        {
+        if let Some(continuity) = self.continuity.as_mut().filter(|it| revision <= it.last) {
             continuity.add(event);
             return Ok(());
         }
@@ -280,7 +276,7 @@ impl WatchFollower<'_> {
         Ok(())
     }
 
-    /// Concludes the comparison, after the last event of its revision. Errors: the source has another history.
+    /// Concludes the comparison, after the last event of its revisions. Errors: the source has another history.
     async fn end_comparison(&mut self) -> Result<(), WatchEnd> {
         let Some(continuity) = self.continuity.take() else {
             return Ok(());
@@ -289,14 +285,14 @@ impl WatchFollower<'_> {
             self.announce_continuity();
             return Ok(());
         }
-        let revision = continuity.revision;
+        let Continuity { first, last, .. } = continuity;
         if self.member.kind() == SourceKind::Etcd
             && self.leader.adopt_compaction(self.member).await?
         {
-            return Err(setback(format!("revision {revision} was compacted meanwhile")).into());
+            return Err(setback(format!("revision {first} was compacted meanwhile")).into());
         }
         Err(self.diverged(format!(
-            "the source has other changes at revision {revision}, so it was restored or replaced"
+            "the source has other changes in revisions {first} to {last}, so it was restored or replaced"
         )))
     }
 

@@ -18,8 +18,8 @@
 //! The import marks the state as a mirror, so there is no moment at which it takes a write of its own. Its leader watches all keys of
 //! the source. Each entry names the revision before it, so a change of leader repeats nothing and skips nothing.
 //!
-//! A restored source keeps its id, and can overtake the mirror. So each watch begins at the last revision that has changed a key, and
-//! compares it. If that fails, or a needed revision is compacted, the mirror stops and keeps its data.
+//! A restored source keeps its id, and can overtake the mirror. So each watch begins with the last revisions that the mirror has, and
+//! compares them. If that fails, or a needed revision is compacted, the mirror stops and keeps its data.
 //!
 //! A large revision is not staged over several entries. Staged changes would have to travel in snapshots and backups, and a
 //! promotion without the source would have to take them back. Its keys are compressed instead, so that millions fit into one entry.

@@ -74,6 +74,7 @@ pub(super) async fn perform(run: &MirrorRun) -> Result<(), String> {
     if state_of(first)?.source.is_none() {
         return Ok(());
     }
+    let before = write(first, "last but one").await?;
     let last = write(first, "last").await?;
     match run.plan.ending {
         MirrorEnding::Promotion => {
@@ -105,7 +106,13 @@ pub(super) async fn perform(run: &MirrorRun) -> Result<(), String> {
                 machine.drive.load(image);
             }
             run.source.switch_on();
-            while write(&run.source.machines[0], "other").await? <= last && overtakes {}
+            let source = &run.source.machines[0];
+            while write(source, "other").await? < before && overtakes {}
+            if overtakes {
+                // The other history has the same change at the mirror's last revision.
+                write(source, "last").await?;
+                while write(source, "other").await? <= last {}
+            }
             check_stops(run, last).await
         }
         MirrorEnding::Compaction => {
