@@ -140,7 +140,7 @@ impl<'a> MirrorGateway<'a> {
 
     /// Waits until a reader, which was a mirror's when the request began, has every write that the source had acknowledged by then.
     async fn catch_up(self, reader: &Reader, context: &RequestContext) -> GatewayResult {
-        let mut problem = Reason::from("it does not answer");
+        let mut problem = None;
         let is_reached = |wanted| {
             move |state: &MirrorState, revision: Revision| !follows(state) || revision >= wanted
         };
@@ -148,13 +148,13 @@ impl<'a> MirrorGateway<'a> {
             let wanted = loop {
                 match self.access()?.revision().await {
                     Ok(revision) => break revision,
-                    Err(error) => problem = error.to_string().into(),
+                    Err(error) => problem = Some(error.to_string()),
                 }
                 if !self.0.pause(context).await {
                     return Ok(None);
                 }
             };
-            problem = format!("its revision {wanted} has not arrived").into();
+            problem = Some(format!("its revision {wanted} has not arrived"));
             Ok::<_, GatewayError>(reader.await_mirror(is_reached(wanted)).await)
         };
         let ended = async {
@@ -166,6 +166,8 @@ impl<'a> MirrorGateway<'a> {
         };
         let ended = timeout(self.0.patience(context), ended).await;
         let Some((state, _)) = ended.unwrap_or(Ok(None))? else {
+            let problem = problem.or_else(|| self.contact().problem);
+            let problem = problem.as_deref().unwrap_or("it does not answer");
             let reason = format!("a linearizable read of a mirror needs its source: {problem}");
             return Err(GatewayError::Unavailable(reason.into()));
         };
@@ -210,6 +212,9 @@ impl<'a> MirrorGateway<'a> {
         let send = |reader: Reader| async move {
             if renews {
                 self.check_without_users(&reader)?;
+            } else {
+                // The response has this node's revision.
+                self.catch_up(&reader, context).await?;
             }
             let asked = self.access()?.lease(request, self.0.patience(context));
             // It can be repeated.

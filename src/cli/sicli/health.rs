@@ -17,7 +17,7 @@ pub(super) struct ClusterHealth {
     /// The findings of all of them, and what none of them knows.
     pub merged: HealthReport,
     /// The reason for each of the other endpoints.
-    failures: Vec<String>,
+    pub failures: Vec<String>,
 }
 
 impl ClusterHealth {

@@ -11,14 +11,14 @@ use super::{
     ClusterSession, CommandError, CommandResult, NO, client_of,
     cluster::format_id,
     endpoints::PAUSE,
-    health::ClusterHealth,
+    health::{ClusterHealth, describe},
     output::{Output, format_bytes, json_bytes, table},
 };
 use crate::{
     cli::progress::ForegroundBar,
     client::Client,
     env::task::timeout,
-    gateway::health::{MirrorReport, MirrorStage},
+    gateway::health::{MirrorReport, MirrorStage, Severity},
     proto::mirror::PromoteRequest,
 };
 
@@ -27,7 +27,7 @@ const PROMOTION_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(Debug, Subcommand)]
 pub(super) enum MirrorAction {
-    /// Print the state and the lag of each endpoint; exits with 1 if the mirror has stopped, or does not advance
+    /// Print the state and the lag of each endpoint; exits with 1 if the mirror has stopped or does not advance, or an endpoint is silent
     Status,
     /// Compare all keys with those of the source, at one revision; exits with 1 if any differ
     Verify,
@@ -77,7 +77,8 @@ pub(super) async fn run(
 }
 
 async fn status(session: &ClusterSession, output: &Output) -> CommandResult {
-    let reports = ClusterHealth::require(session).await?.reports.into_iter();
+    let health = ClusterHealth::require(session).await?;
+    let reports = health.reports.into_iter();
     let members = Vec::from_iter(reports.filter_map(|it| Some((it.member, it.mirror?))));
     let Some((_, latest)) = members.iter().max_by_key(|(_, it)| it.revision) else {
         return Err(CommandError::usage(
@@ -105,9 +106,14 @@ async fn status(session: &ClusterSession, output: &Output) -> CommandResult {
         }
     };
     let each = (members.iter()).map(|(member, it)| json!({ "member": member, "mirror": it }));
-    let value = json!({ "state": latest.state, "members": Vec::from_iter(each) });
+    // The nodes of a cluster without a leader still call themselves following.
+    let critical = (health.merged.findings.iter()).filter(|it| it.severity == Severity::Critical);
+    let mut errors = Vec::from_iter(critical.map(describe));
+    errors.extend(health.failures.iter().map(|it| format!("no report: {it}")));
+    let value = json!({ "state": latest.state, "members": Vec::from_iter(each), "errors": errors });
+    let text = format!("{}\n{}", text.trim_end(), errors.join("\n"));
     output.answer(text.trim_end(), &value)?;
-    let has_problem = members.iter().any(|(_, it)| it.problem.is_some());
+    let has_problem = !errors.is_empty() || members.iter().any(|(_, it)| it.problem.is_some());
     Ok(if has_problem { NO } else { 0 })
 }
 

@@ -30,7 +30,7 @@ const fn failure(texts: &'static [&'static str], remedy: &'static str) -> ErrorK
 }
 
 /// The kinds. Endpoints may report different ones; then the first counts, since an answer says more than silence.
-const KINDS: [ErrorKind; 12] = [
+const KINDS: [ErrorKind; 13] = [
     refusal(
         &["user name is empty"],
         "the cluster has users: log in with --user NAME",
@@ -69,6 +69,14 @@ const KINDS: [ErrorKind; 12] = [
     failure(
         &["corrupt cluster"],
         "`sicli cluster health` says which replicas differ, and what to do",
+    ),
+    failure(
+        &[
+            "source cannot be fenced",
+            "needs its source",
+            "cannot be counted",
+        ],
+        "`sicli mirror status` shows the contact with the source",
     ),
     failure(
         &[

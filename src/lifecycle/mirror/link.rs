@@ -121,9 +121,10 @@ impl SourceLink {
 
     /// Asks the source for its revision, again and again.
     pub async fn answer_questions(&self) {
+        let mut check_us = 0;
         loop {
             let waiting = std::mem::take(&mut *self.waiting.lock());
-            let answer = self.ask().await;
+            let answer = self.ask(&mut check_us).await;
             self.record(&answer);
             for waiter in waiting {
                 drop(waiter.send(answer.clone()));
@@ -135,11 +136,24 @@ impl SourceLink {
         }
     }
 
-    async fn ask(&self) -> GatewayResult<Revision> {
+    /// Asks once. If the time `check_us` has come, it also looks for the fence of another mirror, and sets the next time.
+    async fn ask(&self, check_us: &mut u64) -> GatewayResult<Revision> {
         let own = self.own_revision();
-        let revision = self.member().await?.revision().await?;
+        let member = self.member().await?;
+        let revision = member.revision().await?;
         if revision < own {
             return Err(setback(behind(revision, own)));
+        }
+        let now_us = self.clock.now_us();
+        if now_us >= *check_us
+            && let Some(source) = self.host.mirror().source
+        {
+            if member.fences().await?.iter().any(|it| !source.owns(*it)) {
+                return Err(setback(
+                    "another mirror has fenced the source, and takes its place: use that one",
+                ));
+            }
+            *check_us = now_us + QUESTION_INTERVAL.as_micros() as u64;
         }
         Ok(revision)
     }

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     client::Connections,
     env::{rare, task::timeout},
-    gateway::{GatewayError, GatewayResult, RequestContext},
+    gateway::{GatewayError, GatewayResult, RequestContext, SourceAccess},
     machine::{
         MirrorCommand, MirrorPhase, MirrorPromotion, MirrorSource, MirrorState, PromotionBasis,
         Reader,
@@ -25,6 +25,9 @@ use crate::{
 
 /// The time after which a leader cancels a promotion. Neither cluster takes writes meanwhile.
 const PROMOTION_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// The time for which a promotion without the source waits for an answer that would refute its loss.
+const LAST_QUESTION_TIME: Duration = Duration::from_secs(1);
 
 /// The pause between two attempts of a step.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -68,7 +71,7 @@ impl Mirror {
         })
     }
 
-    /// Makes the mirror a cluster of its own without asking the source, which must never serve again. It may be repeated.
+    /// Makes the mirror a cluster of its own without a fence. The source must never serve again. It may be repeated.
     pub async fn promote_without_source(
         &self,
         context: &RequestContext,
@@ -77,7 +80,13 @@ impl Mirror {
         if let Some(promotion) = reader.mirror().promotion {
             return Ok(promotion);
         }
-        source_in(reader.mirror())?;
+        if source_in(reader.mirror())?.phase != MirrorPhase::Stopped
+            && let Ok(Ok(_)) = timeout(LAST_QUESTION_TIME, self.link.revision()).await
+        {
+            return Err(refusal(
+                "the source still answers, so both would take writes: promote without that flag, or stop the source first",
+            ));
+        }
         let wall_ms = self.gateway.wall_ms();
         let promote = MirrorCommand::Promote(PromotionBasis::Loss { wall_ms });
         self.gateway.mirror().commit(&promote, context).await?;

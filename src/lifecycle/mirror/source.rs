@@ -25,7 +25,7 @@ pub(super) enum SourceError {
     #[error("{0}")]
     NotSent(String),
     /// The member at this address has refused it, or has not answered.
-    #[error("{}: {}", .0, describe_status(.1))]
+    #[error("{}: {}", .0, describe_answer(.1))]
     Failed(String, Box<Status>),
 }
 
@@ -283,4 +283,18 @@ impl SourceMember<'_> {
 /// Returns the error of a call that has had no response for this time.
 pub(super) fn silence(time: Duration) -> Status {
     Status::deadline_exceeded(format!("no response within {time:?}"))
+}
+
+/// Describes the answer of a member. etcd's words for a refused login would be taken for that of the operator.
+fn describe_answer(status: &Status) -> String {
+    let text = describe_status(status);
+    let of_logins = [
+        "user name is empty",
+        "authentication failed",
+        "permission denied",
+    ];
+    if of_logins.iter().any(|it| text.contains(it)) {
+        return "the source requires the login of a root user: correct --mirror-user-file, and restart the nodes".to_owned();
+    }
+    text
 }

@@ -9,7 +9,7 @@ use super::{Mirror, calls::ALL, messages::key_value, refusal, setback, source_in
 use crate::{
     env::rare,
     gateway::GatewayResult,
-    machine::{KeyRange, KeyValue, Query, QueryError, RangeEnd},
+    machine::{KeyRange, KeyValue, MirrorPhase, Query, QueryError, RangeEnd},
     proto::{
         etcdserverpb::RangeRequest,
         mirror::{Difference, VerifyRequest, VerifyResponse},
@@ -28,7 +28,7 @@ impl Mirror {
     /// Compares the next page of keys.
     pub async fn verify(&self, request: VerifyRequest) -> GatewayResult<VerifyResponse> {
         let reader = self.reader().await?;
-        source_in(reader.mirror())?;
+        let source = source_in(reader.mirror())?;
         let is_first = request.revision == 0;
         let revision = if is_first {
             reader.revision()
@@ -36,9 +36,13 @@ impl Mirror {
             request.revision
         };
         let unreadable = |side: &str| {
-            refusal(format!(
-                "{side} cannot read revision {revision}, which may be compacted by now: verify again"
-            ))
+            let advice = match source.phase {
+                MirrorPhase::Stopped => {
+                    "at which the mirror has stopped: see `sicli mirror status`"
+                }
+                _ => "which may be compacted by now: verify again",
+            };
+            refusal(format!("{side} cannot read revision {revision}, {advice}"))
         };
         let start = request.start.max(ALL);
         let query = Query {

@@ -42,6 +42,14 @@ impl MirrorOptions {
             let remedy = "use HOST:PORT or https://HOST:PORT, separated by commas";
             return invalid("has an invalid address", remedy);
         }
+        let is_encrypted = self.from.iter().any(|it| it.starts_with("https://"));
+        if is_encrypted && self.tls_files().is_none() {
+            return invalid("requires TLS", "name its CA with --mirror-cacert");
+        }
+        if self.cert_file.is_some() != self.key_file.is_some() {
+            let remedy = "give both --mirror-cert and --mirror-key";
+            return invalid("has half of a client certificate", remedy);
+        }
         let authority = |address: &str| address.parse::<Endpoint>().ok().map(|it| it.authority());
         if self
             .addresses()

@@ -15,7 +15,7 @@ use super::{App, error::HttpResult, exposition, request::Params};
 use crate::{
     api::etcd::{ETCD_CLUSTER_VERSION, ETCD_VERSION},
     gateway::Consistency,
-    machine::{KeyRange, Query, RangeEnd},
+    machine::{KeyRange, MirrorPhase, Query, RangeEnd},
 };
 
 /// Reports in etcd's format whether the cluster accepts requests. `serializable=true` concerns this node alone;
@@ -23,10 +23,15 @@ use crate::{
 pub(super) async fn health(State(app): State<App>, uri: Uri) -> HttpResult {
     let params = Params::parse(uri.query())?;
     let status = app.gateway.status();
+    let mirror = app.gateway.mirror().state();
     let problem = if !app.gateway.space_alarms().is_empty() && !params.has("exclude", "NOSPACE") {
         Some("ALARM NOSPACE".to_owned())
     } else if params.has("serializable", "true") {
         status.failure
+    } else if mirror.is_fenced() {
+        Some("ALARM CORRUPT".to_owned())
+    } else if (mirror.source).is_some_and(|it| it.phase == MirrorPhase::Stopped) {
+        Some("MIRROR STOPPED".to_owned())
     } else if !app.gateway.has_leader() {
         Some("RAFT NO LEADER".to_owned())
     } else {

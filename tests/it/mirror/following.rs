@@ -4,7 +4,7 @@ use std::{fs, process::Command};
 
 use sisyphus::rng::Rng;
 
-use super::{etcdctl, expect, start_etcd, start_mirror, status_of, try_write, write};
+use super::{etcdctl, expect, page, sicli, start_etcd, start_mirror, status_of, try_write, write};
 use crate::{
     etcd::{
         differences::is_listed,
@@ -111,13 +111,15 @@ async fn a_mirror_stops_when_a_restored_source_overtakes_it() {
     etcd.restart(|data| drop(run(Command::new("cp").arg("-a").arg(data).arg(&copy))));
     write(&etcd.address, "lost").await;
     let mut mirror = start_mirror("restored", &etcd.address, 1, &[]).await;
-    let last = write(mirror.address(0), "lost too").await;
+    let last = write(mirror.address(0), "repeated").await;
     mirror.kill(0);
     etcd.restart(|data| {
         fs::remove_dir_all(data).unwrap();
         fs::rename(&copy, data).unwrap();
     });
-    while write(&etcd.address, "other").await <= last {}
+    write(&etcd.address, "other").await;
+    assert_eq!(write(&etcd.address, "repeated").await, last);
+    write(&etcd.address, "later").await;
     mirror.restart(0);
 
     eventually("it stops", async || {
@@ -126,6 +128,11 @@ async fn a_mirror_stops_when_a_restored_source_overtakes_it() {
     .await;
     assert_eq!(status_of(&mirror, 0)["revision"], last);
     expect(&mirror, "cluster health", 1, "restored or replaced");
+    assert!(
+        page(mirror.address(0), "/health")
+            .await
+            .contains("MIRROR STOPPED")
+    );
     expect(&mirror, "mirror verify", 1, "lost is missing in the source");
     expect(&mirror, "mirror promote", 2, "--without-source");
     expect(&mirror, "get lost --stale", 0, "value");
@@ -141,6 +148,12 @@ async fn a_mirror_reports_a_lost_source_and_is_promoted_without_it() {
     };
     let mirror = start_mirror("lost", &etcd.address, 1, &[]).await;
     let last = write(mirror.address(0), "kept").await;
+    expect(
+        &mirror,
+        "mirror promote --without-source",
+        2,
+        "still answers",
+    );
     etcd.kill();
     let is_behind = async || status_of(&mirror, 0)["lag_ms"].as_u64() >= Some(5_000);
     eventually("the lag grows", is_behind).await;
@@ -155,4 +168,33 @@ async fn a_mirror_reports_a_lost_source_and_is_promoted_without_it() {
     );
     assert!(write(mirror.address(0), "own").await > last + 1_000_000);
     expect(&mirror, "get kept", 0, "value");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mirror_serves_no_old_values_after_the_promotion_of_another() {
+    let Some(etcd) = start_etcd("rivals").await else {
+        return;
+    };
+    let promoted = start_mirror("rival-promoted", &etcd.address, 1, &[]).await;
+    let left = start_mirror("rival-left", &etcd.address, 1, &[]).await;
+    expect(&promoted, "mirror promote --force", 0, "fenced");
+    let has_noticed = async || status_of(&left, 0)["problem"].is_string();
+    eventually("the other mirror sees the fence", has_noticed).await;
+    expect(&left, "--timeout 1s get first", 3, "another mirror");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_status_of_a_mirror_shows_the_loss_of_its_quorum() {
+    let Some(etcd) = start_etcd("quorum").await else {
+        return;
+    };
+    let mut mirror = start_mirror("quorum", &etcd.address, 3, &[]).await;
+    let metrics = page(mirror.address(0), "/metrics").await;
+    assert!(metrics.contains("\nsisyphus_mirror_lag_seconds "));
+    assert!(metrics.contains("\nsisyphus_mirror_lag_revisions "));
+    mirror.kill(1);
+    mirror.kill(2);
+    expect(&mirror, "mirror status", 1, "no report");
+    let is_critical = async || sicli(&mirror, "mirror status").1.contains("critical");
+    eventually("the status names the cause", is_critical).await;
 }

@@ -20,6 +20,7 @@ use tonic::{
 };
 
 use crate::{
+    api::client::send,
     etcd::{migration::run, process::Etcd},
     safety::eventually,
     support::{Cluster, needs},
@@ -91,6 +92,12 @@ fn etcdctl(address: &str, words: &str) -> String {
     run(etcdctl.args(words.split(' ')))
 }
 
+/// Returns the body of a page, whatever its status.
+async fn page(address: &str, path: &str) -> String {
+    let response = send(address.parse().unwrap(), &format!("GET {path}"), &[], b"").await;
+    response.text().to_owned()
+}
+
 fn channel(address: &str) -> Channel {
     let endpoint = Endpoint::from_shared(format!("http://{address}"));
     endpoint.unwrap().connect_lazy()
@@ -130,4 +137,6 @@ async fn a_node_starts_on_the_samples_of_a_promoted_mirror_and_its_fenced_source
     let source = Cluster::start_on_sample("fenced-source");
     source.leader().await;
     expect(&source, "get followed", 2, "fenced");
+    let health = page(source.address(0), "/health").await;
+    assert!(health.contains("ALARM CORRUPT"));
 }

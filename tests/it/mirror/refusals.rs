@@ -29,13 +29,17 @@ async fn a_node_refuses_a_source_that_it_cannot_follow() {
     assert_refused(&["--mirror-from", "OWN"], "is this node itself").await;
     assert_refused(&["--mirror-from", "a b"], "invalid address").await;
     assert_refused(&["--mirror-from", &nobody, "--shards", "2"], "one shard").await;
+    let encrypted = format!("https://{nobody}");
+    assert_refused(&["--mirror-from", &encrypted], "--mirror-cacert").await;
+    let half = ["--mirror-from", &nobody, "--mirror-cert", "client.pem"];
+    assert_refused(&half, "--mirror-key").await;
     let Some(etcd) = start_etcd("refused").await else {
         return;
     };
     for command in USERS.into_iter().chain(["auth enable"]) {
         etcdctl(&etcd.address, command);
     }
-    assert_refused(&["--mirror-from", &etcd.address], "login of a root user").await;
+    assert_refused(&["--mirror-from", &etcd.address], "--mirror-user-file").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
