@@ -7,7 +7,7 @@
 #   benches/workloads.sh --only kubernetes --scale 1 --seconds 5     the short form
 #   benches/workloads.sh --only mix --scale 1 --seconds 2 --counts   as root, with Debian's bpftrace and libc6-dbg
 #   benches/workloads.sh --only watch --scale 1
-#   benches/workloads.sh --mirror                 a mirror of etcd; takes about ten minutes
+#   benches/workloads.sh --mirror                 a mirror of etcd; takes about fifteen minutes
 #   ETCD=/opt/etcd/etcd BIN=target/dist benches/workloads.sh    without building
 set -euo pipefail
 cd "$(dirname "$0")/.."

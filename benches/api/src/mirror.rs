@@ -54,7 +54,7 @@ pub async fn measure(
     };
     let members = Cluster::start(etcd, &settings(NODES, Vec::new()), &dir.join("source"))?;
     let source = Store::connect(&members).await?;
-    let mut mix = Mix::prepare(&source, size).await?;
+    let mix = Mix::prepare(&source, size).await?;
     let alone_s = cpu_s_of_mix(&mix, size, &source).await?.0;
 
     let flags = vec![
@@ -78,7 +78,12 @@ pub async fn measure(
         speed,
     ));
 
-    delete_many(&source, &mirror).await?;
+    let arrival = delete_many(&source, &mirror).await?;
+    report(figure(
+        "arrival of a large deletion",
+        "s",
+        arrival.as_secs_f64(),
+    ));
     let share = peak_memory_mib(mirror.pids()) / f64::from(BUDGET_MIB);
     report(figure(
         "peak memory after a large deletion, to the budget",
@@ -86,7 +91,9 @@ pub async fn measure(
         share,
     ));
 
-    mix.store = &mirror;
+    // The first mix was ended with updates on their way, whose revisions it does not know.
+    delete(&mirror, "/registry").await?;
+    let mix = Mix::prepare(&mirror, size).await?;
     mix.updates.take();
     let promote = async {
         sleep(size.load / 2).await;
@@ -174,24 +181,32 @@ async fn catch_up(mix: &Mix<'_>, mirror: &Store, absence: Duration) -> Result<f6
     }
 }
 
-/// Deletes many keys of the source at once, and waits until the mirror has done so.
-async fn delete_many(source: &Store, mirror: &Store) -> Result<()> {
+/// Deletes many keys of the source at once. Returns the time until the mirror has done so.
+async fn delete_many(source: &Store, mirror: &Store) -> Result<Duration> {
     (source.fill_in_bulk(DELETED_KEYS, 10, |it| format!("many/{it:020}"))).await?;
-    let RangeRequest { key, range_end, .. } = prefix("many");
+    let revision = delete(source, "many").await?;
+    let answered = Instant::now();
+    while revision_of(mirror).await? < revision {
+        sleep(PAUSE).await;
+    }
+    Ok(answered.elapsed())
+}
+
+/// Deletes the keys in a folder. Returns the revision.
+async fn delete(store: &Store, folder: &str) -> Result<i64> {
+    let RangeRequest { key, range_end, .. } = prefix(folder);
     let deletion = DeleteRangeRequest {
         key,
         range_end,
         prev_kv: false,
     };
-    let deleted = source.kv(0).delete_range(deletion).await?.into_inner();
-    let revision = deleted
-        .header
-        .ok_or("a response without a header")?
-        .revision;
-    while revision_of(mirror).await? < revision {
-        sleep(PAUSE).await;
-    }
-    Ok(())
+    let header = store
+        .kv(0)
+        .delete_range(deletion)
+        .await?
+        .into_inner()
+        .header;
+    Ok(header.ok_or("a response without a header")?.revision)
 }
 
 /// Returns the revision that the first node of a store has applied.
