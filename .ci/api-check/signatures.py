@@ -63,7 +63,8 @@ class Scope:
         kind, data = variant_of(value)
         match kind:
             case "primitive":
-                return str(data)
+                # `Infallible` is an alias of the type `!`.
+                return "Infallible" if data == "never" else str(data)
             case "generic":
                 return self.generic(data)
             case "resolved_path":

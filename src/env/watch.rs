@@ -12,7 +12,7 @@ use std::{
     },
 };
 
-use parking_lot::{RwLock, RwLockReadGuard};
+use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard};
 use thiserror::Error;
 use tokio::sync::Notify;
 
@@ -42,7 +42,8 @@ pub struct Receiver<T> {
 /// A read lock on the value. It must not be held across an await, nor while the same task changes the value.
 #[derive(Debug)]
 pub struct Ref<'a, T> {
-    guard: RwLockReadGuard<'a, T>,
+    /// Mapped, because the plain guard is `Sync` only if the value is also `Send`.
+    guard: MappedRwLockReadGuard<'a, T>,
 }
 
 /// The error after all senders are dropped: the value will not change again.
@@ -144,7 +145,7 @@ impl<T> Receiver<T> {
 impl<T> Channel<T> {
     fn look(&self) -> Ref<'_, T> {
         Ref {
-            guard: self.value.read(),
+            guard: RwLockReadGuard::map(self.value.read(), |value| value),
         }
     }
 
