@@ -184,7 +184,11 @@ async fn catch_up(mix: &Mix<'_>, mirror: &Store, absence: Duration) -> Result<f6
 /// Deletes many keys of the source at once. Returns the time until the mirror has done so.
 async fn delete_many(source: &Store, mirror: &Store) -> Result<Duration> {
     (source.fill_in_bulk(DELETED_KEYS, 10, |it| format!("many/{it:020}"))).await?;
-    let revision = delete(source, "many").await?;
+    let revision = match delete(source, "many").await {
+        // etcd may exceed its own timeout, and deletes all the same.
+        Err(_) => delete(source, "many").await?,
+        Ok(revision) => revision,
+    };
     let answered = Instant::now();
     while revision_of(mirror).await? < revision {
         sleep(PAUSE).await;
