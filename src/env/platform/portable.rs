@@ -60,7 +60,7 @@ pub fn lower_thread_priority(_nice: i32) {}
 
 /// Returns the memory of this process that is present in RAM, in bytes; `None` on an unknown system.
 pub fn resident_bytes() -> Option<u64> {
-    let (id, mut system) = (sysinfo::get_current_pid().ok()?, System::new());
+    let (id, mut system) = (sysinfo::get_current_pid().ok()?, System::new().ok()?);
     let wanted = ProcessRefreshKind::nothing().with_memory();
     system.refresh_processes_specifics(ProcessesToUpdate::Some(&[id]), false, wanted);
     Some(system.process(id)?.memory())
@@ -68,7 +68,7 @@ pub fn resident_bytes() -> Option<u64> {
 
 /// Measures this process, without its limits. Returns it with the memory of the machine; `None` on an unknown system.
 pub fn process_usage() -> Option<(ProcessUsage, u64)> {
-    let (id, mut system) = (sysinfo::get_current_pid().ok()?, System::new());
+    let (id, mut system) = (sysinfo::get_current_pid().ok()?, System::new().ok()?);
     let wanted = ProcessRefreshKind::nothing().with_cpu().with_memory();
     system.refresh_processes_specifics(ProcessesToUpdate::Some(&[id]), false, wanted);
     system.refresh_memory();
