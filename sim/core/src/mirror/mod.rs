@@ -30,11 +30,11 @@ use std::{
 
 use madsim::{net::NetSim, plugin::node};
 use parking_lot::Mutex;
-use sisyphus::{env::Clock, rng::Rng};
-use tokio::{
-    sync::watch,
-    time::{sleep, timeout},
+use sisyphus::{
+    env::{Clock, watch},
+    rng::Rng,
 };
+use tokio::time::{sleep, timeout};
 
 pub use self::plan::MirrorPlan;
 use self::{history::SeenHistory, machines::Site, plan::PromotionStep};
