@@ -282,8 +282,14 @@ impl HealthFacts {
         } else {
             return None;
         };
+        let is_damaged = shard.own.as_ref().is_some_and(|it| it.damage.is_some());
+        let lacks_successor = stuck.is_some() && is_damaged && shard.membership.voters.len() > 2;
         // A shard that disagrees with the system group raises this alarm.
         let remedy = match self.shards.len() > 1 && self.corrupt.contains(&NodeId(0)) {
+            _ if lacks_successor => format!(
+                "its state is damaged, and it finds no successor: stop {own}, and the others continue without the writes \
+                 that only it has"
+            ),
             true => "if the log of a node advises it, run `sicli shard reconcile`: see \
                      docs/recovery.md#shards-that-disagree-with-shard-0"
                 .to_owned(),

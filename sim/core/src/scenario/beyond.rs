@@ -11,7 +11,7 @@ use std::{
 use sisyphus::{
     gateway::{
         Gateway, SHARD,
-        health::{FindingKind, HealthReport, Severity},
+        health::{FindingKind, HealthFinding, HealthReport, Severity},
     },
     machine::{Op, Txn, since},
     types::{NodeId, ShardId},
@@ -112,8 +112,11 @@ impl Judge {
         if let Some(report) = &report {
             self.follow(node, report).await;
         }
+        if self.owes_writes(node, is_whole) {
+            self.stop_damaged_leaders().await;
+            return Err(format!("{node} takes no write: {error}"));
+        }
         match report {
-            _ if self.owes_writes(node, is_whole) => Err(format!("{node} takes no write: {error}")),
             Some(report) if report.severity < Severity::Critical => Err(format!(
                 "{node} takes no write, and its health is not critical: {error}"
             )),
@@ -147,6 +150,25 @@ impl Judge {
                     self.ask(node, reconcile).await;
                 }
                 _ => {}
+            }
+        }
+    }
+
+    /// Stops each node with a damaged disk whose report advises that, if no intact state continues the most recent log.
+    async fn stop_damaged_leaders(&self) {
+        let world = &self.world;
+        if self.do_all_run() {
+            return;
+        }
+        let statuses = world.statuses();
+        let damaged = replicas(&statuses).filter(|(_, it)| it.damage.is_some());
+        let damaged = BTreeSet::from_iter(damaged.map(|(node, _)| node));
+        for node in &damaged - &self.whole_nodes() {
+            let advises_stop = |it: &HealthFinding| it.remedy.contains("finds no successor");
+            let report = self.health_of(node).await;
+            if report.is_some_and(|it| it.findings.iter().any(advises_stop)) {
+                world.saw("an operator stopped a damaged leader");
+                world.hold_down(node);
             }
         }
     }
