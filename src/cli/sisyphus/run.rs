@@ -5,6 +5,7 @@ use std::{
     fmt::Display,
     future::pending,
     io::{self, IsTerminal, Write, stderr, stdout},
+    pin::pin,
     time::Duration,
 };
 
@@ -26,6 +27,10 @@ use crate::{
 /// Signals within this time after the first one do not count as a second one. A terminal, a shell and a supervisor
 /// often send theirs at the same moment.
 const REPEAT_TIME: Duration = Duration::from_secs(1);
+
+/// The time that a start has to complete after a signal. A node serves clients shortly before its start returns, and then needs a
+/// graceful stop.
+const START_GRACE: Duration = Duration::from_secs(1);
 
 /// The signals that stop the server.
 struct Signals {
@@ -72,23 +77,26 @@ pub(super) fn start_logging(filter: &str) -> Result<(), ProgramError> {
     Ok(())
 }
 
-/// Starts servers and runs them until a signal arrives or one of them ends, then stops them all. A signal during startup ends the
-/// program at once, because there are no requests to drain.
+/// Starts servers and runs them until a signal arrives or one of them ends, then stops them all. A start that does not complete
+/// within [`START_GRACE`] after a signal is abandoned.
 pub(super) async fn run_until_stopped(
     ends_with_terminal: bool,
     start: impl Future<Output = Result<Vec<Server>, ProgramError>>,
 ) -> Result<(), ProgramError> {
     let mut signals = Signals::listen(ends_with_terminal)?;
-    let servers = select! {
-    biased;
-    () = signals.next() => return Ok(()),
-    servers = start => servers?,
+    let mut start = pin!(start);
+    let started = select! {
+        biased;
+        () = signals.next() => None,
+        servers = &mut start => Some(servers?),
     };
-    let ended = select! {
-    biased;
-    () = signals.next() => Ok(()),
-    (end, ..) = select_all(servers.iter().map(|it| Box::pin(it.ended()))) => Err(ProgramError::Ended(end)),
-    never = report_ready(&servers) => match never {},
+    let (servers, ended) = if let Some(servers) = started {
+        let ended = serve_until_signal(&servers, &mut signals).await;
+        (servers, ended)
+    } else if let Ok(Ok(servers)) = timeout(START_GRACE, start).await {
+        (servers, Ok(()))
+    } else {
+        return Ok(());
     };
     if ended.is_ok() {
         systemd::report_stopping();
@@ -105,6 +113,16 @@ pub(super) async fn run_until_stopped(
     () = signals.next_after(REPEAT_TIME) => tracing::warn!("second signal received: stopping without waiting"),
     }
     ended
+}
+
+/// Waits for a signal. Errors: a server has ended before.
+async fn serve_until_signal(servers: &[Server], signals: &mut Signals) -> Result<(), ProgramError> {
+    select! {
+        biased;
+        () = signals.next() => Ok(()),
+        (end, ..) = select_all(servers.iter().map(|it| Box::pin(it.ended()))) => Err(ProgramError::Ended(end)),
+        never = report_ready(servers) => match never {},
+    }
 }
 
 /// Announces when the servers have started. Never returns.
