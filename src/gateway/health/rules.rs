@@ -285,18 +285,21 @@ impl HealthFacts {
         let is_damaged = shard.own.as_ref().is_some_and(|it| it.damage.is_some());
         let lacks_successor = stuck.is_some() && is_damaged && shard.membership.voters.len() > 2;
         // A shard that disagrees with the system group raises this alarm.
-        let remedy = match self.shards.len() > 1 && self.corrupt.contains(&NodeId(0)) {
-            _ if lacks_successor => format!(
+        let may_disagree = self.shards.len() > 1 && self.corrupt.contains(&NodeId(0));
+        let remedy = if lacks_successor {
+            format!(
                 "its state is damaged, and it finds no successor: stop {own}, and the others continue without the writes \
                  that only it has"
-            ),
-            true => "if the log of a node advises it, run `sicli shard reconcile`: see \
-                     docs/recovery.md#shards-that-disagree-with-shard-0"
-                .to_owned(),
-            false => format!(
+            )
+        } else if may_disagree {
+            "if the log of a node advises it, run `sicli shard reconcile`: see \
+             docs/recovery.md#shards-that-disagree-with-shard-0"
+                .to_owned()
+        } else {
+            format!(
                 "check the disks of {own} and the leader, and whether their links pass large packets: see \
                  docs/runbooks.md#sisyphuswritesfailing"
-            ),
+            )
         };
         let mut finding = HealthFinding::new(FindingKind::WritesFailing, cause, remedy);
         finding.shard = Some(shard.id.0);
