@@ -172,9 +172,8 @@ impl Raft {
         } else if let Role::PreCandidate(own) = &mut self.role {
             // Both would campaign and split the votes. That is costly with an extended timeout, and in a group that has
             // only its first state, for whose leader clients already wait. The lower id goes first.
-            let log = &self.shared.log;
-            let is_new = log.base().index == 1 && log.last() == log.base();
-            let is_costly = is_new || self.shared.election_timeout.is_extended();
+            let is_costly = self.shared.log.has_only_first_state()
+                || self.shared.election_timeout.is_extended();
             own.has_withdrawn |= is_costly && from < self.shared.id();
         }
     }

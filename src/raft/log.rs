@@ -62,6 +62,11 @@ impl RaftLog {
         self.base.at
     }
 
+    /// Returns true if it has only the state with which its group was founded.
+    pub(super) fn has_only_first_state(&self) -> bool {
+        self.base().index == 1 && self.last() == self.base()
+    }
+
     /// Returns the membership in force: that of the last entry that contains one, committed or not.
     pub fn membership(&self) -> &Membership {
         let last = self.memberships.back();

@@ -26,7 +26,8 @@ impl FirstElection {
     pub fn tick(&mut self, group: &mut RaftGroup, system: &Reader) {
         self.ticks = self.ticks.saturating_add(1);
         let is_early = self.ticks < HASTE_TIMEOUTS * group.limits.election_ticks;
-        if !is_early || group.limits.priority < PRIORITY_MAX || !awaits_first_election(group) {
+        if !is_early || group.limits.priority < PRIORITY_MAX || !group.raft.awaits_first_election()
+        {
             return;
         }
         let shard = group.outbox.shard;
@@ -40,12 +41,6 @@ impl FirstElection {
             group.raft.hold_timer();
         }
     }
-}
-
-/// Returns true if a replica has only the first state of its shard, and knows of no election.
-fn awaits_first_election(group: &RaftGroup) -> bool {
-    let last = group.raft.brief().last;
-    last.index == 1 && last.term == group.raft.term()
 }
 
 /// The attempts of a leader to hand its shard to the preferred one.
