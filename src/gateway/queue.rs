@@ -13,8 +13,8 @@ use crate::{
         task::{timeout, yield_now},
     },
     machine::{
-        Caller, Compare, KeyRange, KeyValue, Op, OpResult, Query, RangeEnd, Relation, Target, Txn,
-        WatchSet,
+        Caller, Compare, KeyRange, KeyValue, Op, OpResult, Query, QueryError, RangeEnd, Refusal,
+        Relation, Target, Txn, WatchSet,
     },
     node::RequestError,
     types::Revision,
@@ -112,7 +112,7 @@ impl Gateway {
         Ok((head, revision))
     }
 
-    /// Waits until a key below a queue's prefix changes after a revision.
+    /// Waits until a key below a queue's prefix changes after a revision, or a compaction hides whether one has.
     pub async fn await_queue_change(
         &self,
         name: &Bytes,
@@ -134,7 +134,7 @@ impl Gateway {
             .await
     }
 
-    /// Waits for an event of a range from a revision on.
+    /// Waits for an event of a range from a revision on, or for the compaction of that revision. The caller then reads the queue again.
     async fn await_event(
         &self,
         keys: &KeyRange,
@@ -151,6 +151,10 @@ impl Gateway {
                 match page {
                     Ok(page) if page.events.iter().any(|it| is_wanted(&it.kv)) => return Ok(()),
                     Ok(_) => {}
+                    Err(QueryError::Refused(Refusal::BadRevision { .. })) => {
+                        rare::probe("a compaction overtook a waiter in a queue");
+                        return Ok(());
+                    }
                     Err(error) => return Err(self.read_error(error, caller).await),
                 }
             }
@@ -159,6 +163,7 @@ impl Gateway {
         Err(RequestError::Unavailable("this node is stopping".into()))
     }
 
+    /// Reads the keys of a queue. Begins again, until the deadline, if a compaction overtakes its pages.
     async fn queue(
         &self,
         name: &Bytes,
@@ -170,9 +175,15 @@ impl Gateway {
             skip_count: true,
             ..Query::of(members(name))
         };
-        let read = self.query_whole(query, Consistency::Linearizable, context);
-        let reply = read.await?;
-        Ok((reply.page.kvs, reply.revision))
+        while !self.remaining(context).is_zero() {
+            let read = self.query_whole(query.clone(), Consistency::Linearizable, context);
+            match read.await {
+                Err(GatewayError::Refused(Refusal::BadRevision { .. })) => {}
+                reply => return reply.map(|reply| (reply.page.kvs, reply.revision)),
+            }
+        }
+        let reason = "the queue was not read within the deadline";
+        Err(GatewayError::Unavailable(reason.into()))
     }
 }
 

@@ -230,12 +230,7 @@ fn read_errors(check: &ReadCheck<'_>, name: &Bytes) -> Vec<RightAnswer> {
             .check(caller, Access::Read, &queue(name))
             .err()
     });
-    let compacted = check.has_compacted().then(ExpectedError::compacted);
-    denials
-        .map(ExpectedError::from)
-        .chain(compacted)
-        .map(Err)
-        .collect()
+    denials.map(ExpectedError::from).map(Err).collect()
 }
 
 /// Returns the leaders of an election, except for the one whose key was last changed at `told`.

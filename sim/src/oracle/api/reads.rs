@@ -66,7 +66,7 @@ impl ReadCheck<'_> {
     }
 
     /// Returns true if a compaction may have overtaken a call of several steps.
-    pub fn has_compacted(&self) -> bool {
+    fn has_compacted(&self) -> bool {
         let reference = self.window.reference;
         reference.now().compacted() > reference.at(self.window.start.local).compacted()
     }
