@@ -88,6 +88,7 @@ pub const PROBES: &[&str] = &[
     "watches shared a segment of the history",
     "a lease expired",
     "a caller left a queue before its turn",
+    "a compaction overtook a waiter in a queue",
     "a forwarded write was found to be lost with its leader",
     "a backup took over an unchanged part",
     "a backup was restored",
@@ -109,6 +110,7 @@ pub const PROBES: &[&str] = &[
     "replicas differed without a majority",
     "an operator ended a dispute",
     "an operator reconciled the shards",
+    "an operator stopped a damaged leader",
     "a new cluster was forced",
     "a new cluster was forced again after a power loss",
     "a majority was lost for good",
@@ -174,7 +176,9 @@ pub const PROBES: &[&str] = &[
 pub const WRITES_LOST: &str = "writes were lost while their only copy was out of reach";
 
 /// Rare events that may need more than 2,000 runs.
-const SCARCE: [&str; 16] = [
+const SCARCE: [&str; 18] = [
+    "an operator stopped a damaged leader",
+    "a compaction overtook a waiter in a queue",
     "a state was falsified without an intact majority",
     "a range ended before its limit",
     "the survivors of a split were saved",

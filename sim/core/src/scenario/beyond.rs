@@ -11,7 +11,7 @@ use std::{
 use sisyphus::{
     gateway::{
         Gateway, SHARD,
-        health::{FindingKind, HealthFinding, HealthReport, Severity},
+        health::{FindingKind, HealthReport, Severity},
     },
     machine::{Op, Txn, since},
     types::{NodeId, ShardId},
@@ -110,10 +110,10 @@ impl Judge {
         self.end_alarm(node).await;
         let report = self.health_of(node).await;
         if let Some(report) = &report {
-            self.follow(node, report).await;
+            self.follow(node, &self.completed(report.clone()).await)
+                .await;
         }
         if self.owes_writes(node, is_whole) {
-            self.stop_damaged_leaders().await;
             return Err(format!("{node} takes no write: {error}"));
         }
         match report {
@@ -124,13 +124,18 @@ impl Judge {
         }
     }
 
-    /// Runs the commands that the findings of `node` name.
+    /// Follows the remedies of the cluster's report, with commands to `node`.
     async fn follow(&self, node: NodeId, report: &HealthReport) {
         let world = &self.world;
         for finding in &report.findings {
             let shard = finding.shard.map_or(SHARD, ShardId);
+            let member = finding.member.map_or(node, NodeId);
             match finding.kind {
                 FindingKind::Disputed => drop(world.falsifier.keep_replica(node, shard).await),
+                FindingKind::WritesFailing if self.lacks_successor(member, shard) => {
+                    world.saw("an operator stopped a damaged leader");
+                    world.hold_down(member);
+                }
                 FindingKind::NoLeader if shard != SHARD && !self.keeps_majority(shard) => {
                     let recover = move |gateway: Gateway, context| async move {
                         gateway.recover_shard(shard, None, true, &context).await
@@ -154,23 +159,13 @@ impl Judge {
         }
     }
 
-    /// Stops each node with a damaged disk whose report advises that, if no intact state continues the most recent log.
-    async fn stop_damaged_leaders(&self) {
-        let world = &self.world;
-        if self.do_all_run() {
-            return;
-        }
-        let statuses = world.statuses();
-        let damaged = replicas(&statuses).filter(|(_, it)| it.damage.is_some());
-        let damaged = BTreeSet::from_iter(damaged.map(|(node, _)| node));
-        for node in &damaged - &self.whole_nodes() {
-            let advises_stop = |it: &HealthFinding| it.remedy.contains("finds no successor");
-            let report = self.health_of(node).await;
-            if report.is_some_and(|it| it.findings.iter().any(advises_stop)) {
-                world.saw("an operator stopped a damaged leader");
-                world.hold_down(node);
-            }
-        }
+    /// Returns true if a node leads a shard on a damaged disk, and no intact state continues the most recent log.
+    fn lacks_successor(&self, node: NodeId, shard: ShardId) -> bool {
+        let statuses = self.world.statuses();
+        let is_damaged_leader = replicas(&statuses).any(|(id, it)| {
+            id == node && it.shard == shard && it.damage.is_some() && it.raft.leader == Some(node)
+        });
+        is_damaged_leader && !self.whole_nodes().contains(&node) && !self.do_all_run()
     }
 
     /// Returns the members that have started, and whose disks have no damage.

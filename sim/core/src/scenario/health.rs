@@ -139,17 +139,32 @@ impl Judge {
         let patience = 2 * world.plan.limits.election_timeout() + SEARCH_TIME;
         world.ask_gateway(node, patience, health).await
     }
+
+    /// Completes a report with those of the other nodes that answer, as `sicli cluster health` does.
+    pub(super) async fn completed(&self, report: HealthReport) -> HealthReport {
+        let mut others = Vec::new();
+        for node in self.world.node_ids() {
+            if node.0 != report.member {
+                others.extend(self.health_of(node).await);
+            }
+        }
+        merge(report, others)
+    }
 }
 
-/// Checks that one report, completed with the others, names each dead member once.
-fn check_merged(mut reports: Vec<HealthReport>, expected: &Ailments) -> OracleResult {
-    let mut merged = reports.pop().expect("a node runs");
-    let others = reports.into_iter().map(|it| MemberAnswer {
+fn merge(mut report: HealthReport, others: Vec<HealthReport>) -> HealthReport {
+    let others = others.into_iter().map(|it| MemberAnswer {
         id: NodeId(it.member),
         name: it.member.to_string(),
         answer: Ok(it),
     });
-    merged.complete(others.collect());
+    report.complete(others.collect());
+    report
+}
+
+/// Checks that one report, completed with the others, names each dead member once.
+fn check_merged(mut reports: Vec<HealthReport>, expected: &Ailments) -> OracleResult {
+    let merged = merge(reports.pop().expect("a node runs"), reports);
     for dead in &expected.dead {
         let silent = merged.of_kind(FindingKind::MemberSilent);
         let count = silent.filter(|it| it.member == Some(dead.0)).count();
