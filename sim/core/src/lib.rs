@@ -9,6 +9,7 @@
 //! * [`disk`], [`net`]: a disk and a network that fail in every way their interfaces allow.
 //! * `stored_state`: the data of a stopped node, read and falsified.
 //! * `workbench`: a machine for one program, which crashes at an event of its disk; `server`: the start of a server.
+//! * `retry`: the retry loop of all actors and checks.
 //! * [`trace`]: the hash of all events, and the events as JSON lines.
 //! * [`coverage`]: the rare events that a run reached.
 //! * [`oracle`]: the interface to the oracles, and the values that pass through it.
@@ -33,6 +34,8 @@ pub mod net;
 pub mod oracle;
 pub mod plan;
 pub mod rare;
+#[cfg(madsim)]
+mod retry;
 #[cfg(madsim)]
 pub mod runtime;
 #[cfg(madsim)]

@@ -13,7 +13,7 @@ use sisyphus::{
 };
 use tokio::time::{sleep, timeout};
 
-use crate::{disk::Drive, server::LocalPeers, workbench::as_process};
+use crate::{disk::Drive, retry::retry_times, server::LocalPeers, workbench::as_process};
 
 /// The timeout of a request.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -160,13 +160,10 @@ async fn insist<T, F: Future<Output = Result<T, GatewayError>>>(
     node: &AssembledNode,
     request: impl Fn(Gateway, RequestContext) -> F,
 ) -> Result<T, String> {
-    let mut attempts = 1..ATTEMPTS_MAX;
-    loop {
+    let attempt = || {
         let context = node.gateway.context(TIMEOUT).for_caller(Caller::Cluster);
-        match request(node.gateway.clone(), context).await {
-            Ok(reply) => return Ok(reply),
-            Err(_) if attempts.next().is_some() => sleep(PAUSE).await,
-            Err(error) => return Err(format!("{} does not serve: {error}", node.host.id())),
-        }
-    }
+        request(node.gateway.clone(), context)
+    };
+    let result = retry_times(ATTEMPTS_MAX, PAUSE, attempt).await;
+    result.map_err(|error| format!("{} does not serve: {error}", node.host.id()))
 }

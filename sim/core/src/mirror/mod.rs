@@ -24,6 +24,7 @@ mod platform;
 mod watches;
 
 use std::{
+    convert::Infallible,
     sync::{Arc, atomic::AtomicBool},
     time::Duration,
 };
@@ -42,7 +43,9 @@ use crate::{
     disk::Drive,
     draw::{Stream, draw},
     oracle::Violation,
-    rare, runtime,
+    rare,
+    retry::retry,
+    runtime,
     trace::SideTrace,
 };
 
@@ -138,15 +141,15 @@ async fn eventually<T>(
     attempt: impl AsyncFn() -> Result<T, String>,
 ) -> Result<T, String> {
     let mut reason = "no attempt has ended".to_owned();
-    let attempts = async {
-        loop {
-            match attempt().await {
-                Ok(result) => return result,
-                Err(failure) => reason = failure,
-            }
+    let pause = |failure| {
+        reason = failure;
+        async {
             sleep(PAUSE).await;
+            Ok::<(), Infallible>(())
         }
     };
-    let result = timeout(SERVICE_TIME, attempts).await;
-    result.map_err(|_| format!("without faults, {what} does not succeed: {reason}"))
+    match timeout(SERVICE_TIME, retry(|| attempt(), pause)).await {
+        Ok(Ok(result)) => Ok(result),
+        Err(_) => Err(format!("without faults, {what} does not succeed: {reason}")),
+    }
 }

@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use crate::{
     api::Services,
     oracle::{OracleResult, Violation},
+    retry::retry,
     world::World,
 };
 
@@ -102,14 +103,13 @@ impl World {
         &self,
         deadline: u64,
         violation: impl Fn(String) -> Violation,
-        mut attempt: impl FnMut() -> F,
+        attempt: impl FnMut() -> F,
     ) -> Result<T, Violation> {
-        loop {
-            match attempt().await {
-                Ok(result) => return Ok(result),
-                Err(what) => self.pause_until(deadline, || violation(what)).await?,
-            }
-        }
+        let violation = &violation;
+        retry(attempt, |what| {
+            self.pause_until(deadline, move || violation(what))
+        })
+        .await
     }
 
     /// Repeats the attempt of an operator, which gets its number and one node after the other. `None` if the run has failed.

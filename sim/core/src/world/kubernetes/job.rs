@@ -14,6 +14,7 @@ use super::{
 use crate::{
     oracle::{OracleResult, Violation},
     plan::{GENERATED_SECRET, PodTemplate},
+    retry::retry_times,
 };
 
 /// The time between two attempts of the Job.
@@ -35,8 +36,7 @@ impl Kubernetes {
         while is_uncounted() {
             sleep(ROUND).await;
         }
-        let mut failure = String::new();
-        for _ in 0..ATTEMPTS_MAX {
+        let attempt = || async {
             let had_secret = objects.lock().generated.is_some();
             let rollout = PlannedRollout {
                 set: SET.to_owned(),
@@ -45,26 +45,22 @@ impl Kubernetes {
                 releases_replicas: true,
             };
             let api = Arc::new(ApiConnection::new(&world, None));
-            let refusal = match Box::pin(rollout.prepare_on(api, [7; 32])).await {
-                Ok(_) => None,
-                Err(PrepareError::Refused(reason)) => Some(reason),
-                Err(error) => {
-                    failure = error.to_string();
-                    sleep(BACKOFF).await;
-                    continue;
-                }
-            };
-            world.tell("kubernetes", || match &refusal {
-                Some(reason) => format!("the Job refuses the rollout: {reason}"),
-                None => "the Job permits the rollout".to_owned(),
-            });
-            objects
-                .lock()
-                .check_verdict(new, had_secret, refusal.as_deref())?;
-            return Ok(refusal.is_none());
-        }
-        let what = format!("the Job keeps failing: {failure}");
-        Err(Violation::new("ROLL", what))
+            match Box::pin(rollout.prepare_on(api, [7; 32])).await {
+                Ok(_) => Ok((had_secret, None)),
+                Err(PrepareError::Refused(reason)) => Ok((had_secret, Some(reason))),
+                Err(error) => Err(format!("the Job keeps failing: {error}")),
+            }
+        };
+        let verdict = retry_times(ATTEMPTS_MAX, BACKOFF, attempt).await;
+        let (had_secret, refusal) = verdict.map_err(|what| Violation::new("ROLL", what))?;
+        world.tell("kubernetes", || match &refusal {
+            Some(reason) => format!("the Job refuses the rollout: {reason}"),
+            None => "the Job permits the rollout".to_owned(),
+        });
+        objects
+            .lock()
+            .check_verdict(new, had_secret, refusal.as_deref())?;
+        Ok(refusal.is_none())
     }
 }
 

@@ -2,6 +2,8 @@
 //!
 //! Each step goes to any node, and the keys are in different slots. A refused step is repeated, which shows that it had no effect.
 
+use std::time::Duration;
+
 use sisyphus::{
     machine::{Op, Txn},
     rpc::proto::etcdserverpb::CompactionRequest,
@@ -14,10 +16,11 @@ use super::{
 use crate::{
     api::ApiRequest,
     oracle::{OracleResult, Violation},
+    retry::retry_times,
 };
 
 /// The most attempts of a step.
-const ATTEMPTS_MAX: usize = 3;
+const ATTEMPTS_MAX: u32 = 3;
 
 /// The most pages of a scan, which finds a few keys.
 const PAGES_MAX: usize = 20;
@@ -138,21 +141,27 @@ impl StringClient {
 
     /// Returns the last reply of a step. Errors: the reply that leaves it unknown or half done, or that refuses its last attempt.
     async fn run_step(&mut self, step: &str) -> Result<RedisReply, RedisReply> {
-        let mut attempts = 1..ATTEMPTS_MAX;
-        loop {
-            let mut replies = match step.split_once('|') {
-                Some((name @ ("SCAN" | "SLOWSCAN"), pattern)) => {
-                    vec![self.scan(pattern, name == "SLOWSCAN").await]
-                }
-                _ => (self.send(step.split(';').map(str::to_owned).collect())).await,
-            };
-            let last = replies.pop().expect("a reply");
-            match replies.into_iter().find(is_unserved) {
-                Some(earlier) => return Err(earlier),
-                None if !is_unserved(&last) => return Ok(last),
-                None if is_refusal(&last) && attempts.next().is_some() => {}
-                None => return Err(last),
+        let attempt = || {
+            let mut client = self.sibling();
+            async move { client.try_step(step).await }
+        };
+        retry_times(ATTEMPTS_MAX, Duration::ZERO, attempt).await?
+    }
+
+    /// Sends a step once, and returns the result for [`Self::run_step`]. Errors: the refusal of its last command.
+    async fn try_step(&mut self, step: &str) -> Result<Result<RedisReply, RedisReply>, RedisReply> {
+        let mut replies = match step.split_once('|') {
+            Some((name @ ("SCAN" | "SLOWSCAN"), pattern)) => {
+                vec![self.scan(pattern, name == "SLOWSCAN").await]
             }
+            _ => (self.send(step.split(';').map(str::to_owned).collect())).await,
+        };
+        let last = replies.pop().expect("a reply");
+        match replies.into_iter().find(is_unserved) {
+            Some(earlier) => Ok(Err(earlier)),
+            None if is_refusal(&last) => Err(last),
+            None if is_unserved(&last) => Ok(Err(last)),
+            None => Ok(Ok(last)),
         }
     }
 
