@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use super::{Gateway, SHARD};
 use crate::{
+    env::rare,
     machine::Caller,
     types::{Index, WriteIdentity},
 };
 
-/// Maximum timeout of a request in milliseconds.
-const TIMEOUT_MS_MAX: u64 = 600_000;
+/// Maximum timeout of a request.
+const TIMEOUT_MAX: Duration = Duration::from_secs(600);
 
 /// The circumstances of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,7 +50,12 @@ impl Gateway {
 
     /// Creates the context of a request that begins now and ends after `timeout`. It has no identity and no user.
     pub fn context(&self, timeout: Duration) -> RequestContext {
-        let timeout = timeout.min(Duration::from_millis(TIMEOUT_MS_MAX));
+        let least = Duration::from_secs(5);
+        let timeout = timeout.min(rare::interval(
+            "the timeout of a request",
+            TIMEOUT_MAX,
+            least,
+        ));
         RequestContext {
             caller: Caller::Anonymous,
             identity: None,

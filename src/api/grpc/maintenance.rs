@@ -12,7 +12,7 @@ use super::{
 use crate::{
     api::etcd::{EMPTY_HASH, InvalidRequest, not_done, signed},
     cluster::AdminCommand,
-    env::task::Semaphore,
+    env::{rare, task::Semaphore},
     gateway::RequestContext,
     machine::FenceId,
     proto::etcdserverpb::{
@@ -26,6 +26,10 @@ use crate::{
 
 /// The number of backups in progress. Each keeps the files that it reads from being removed.
 const BACKUPS_MAX: usize = 2;
+
+fn backups_max() -> usize {
+    rare::bound("backups in progress", BACKUPS_MAX, 1)
+}
 
 /// Implementation of etcd's Maintenance service: alarms, status, leadership transfer, checksums and backups.
 #[derive(Clone)]
@@ -41,7 +45,7 @@ impl MaintenanceService {
     pub fn new(frontend: Frontend) -> Self {
         MaintenanceService {
             frontend,
-            backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
+            backups: Arc::new(Semaphore::new(backups_max())),
             format: BackupFormat::default(),
         }
     }
@@ -192,8 +196,10 @@ impl Maintenance for MaintenanceService {
         let admitted = self.frontend.admit("Maintenance/Snapshot", &request).await;
         let context = admitted.map_err(|status| refused_for_good(status, request.metadata()))?;
         let Ok(permit) = self.backups.clone().try_acquire_owned() else {
-            let reason =
-                format!("etcdserver: {BACKUPS_MAX} backups are in progress: wait for them");
+            let reason = format!(
+                "etcdserver: {} backups are in progress: wait for them",
+                backups_max()
+            );
             return Err(not_done(Status::resource_exhausted(reason)));
         };
         let backup = self.format.send(&self.frontend, request.metadata(), permit);

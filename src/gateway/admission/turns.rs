@@ -38,7 +38,7 @@ const POLL_NS_MIN: usize = 2_000;
 const BURST_SLICES: i64 = 2;
 
 /// The most slices that a class makes up for after a long poll.
-const DEBT_SLICES_MAX: i64 = 4;
+const DEBT_SLICES_MAX: usize = 4;
 
 /// The number of polls over which their mean time is taken.
 const MEAN_POLLS: i64 = 8;
@@ -240,7 +240,8 @@ impl Turns {
         turns.used_ns = (turns.used_ns - gap.as_nanos() as i64).max(0) + ns;
         if let Some(class) = turn.class {
             let class = &mut turns.classes[class as usize];
-            class.credit_ns = (class.credit_ns - ns).max(-DEBT_SLICES_MAX * slice_ns());
+            let slices = rare::bound("the debt of a class", DEBT_SLICES_MAX, 1) as i64;
+            class.credit_ns = (class.credit_ns - ns).max(-slices * slice_ns());
             class.mean_ns += (ns - class.mean_ns) / MEAN_POLLS;
         }
     }

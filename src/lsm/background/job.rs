@@ -5,13 +5,16 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::state::DbState;
-use crate::lsm::{
-    compaction::{
-        Choice, CompactionClaim, GRANDPARENTS_FACTOR, Grandparents, Situation, Subcompaction, pick,
-        split,
+use crate::{
+    env::rare,
+    lsm::{
+        compaction::{
+            Choice, CompactionClaim, GRANDPARENTS_FACTOR, Grandparents, Situation, Subcompaction,
+            pick, split,
+        },
+        table::TableInfo,
+        version::{LEVELS, Version},
     },
-    table::TableInfo,
-    version::{LEVELS, Version},
 };
 
 /// The largest number of subcompactions of one compaction.
@@ -63,7 +66,8 @@ impl CompactionJob {
         let choice = pick(&situation)?;
         let table_bytes = options.table_bytes as u64;
         let part_bytes = PART_TABLES * table_bytes;
-        let parts = split(&situation.shape, &choice, PARTS_MAX, part_bytes);
+        let parts_max = rare::bound("subcompactions", PARTS_MAX, 1);
+        let parts = split(&situation.shape, &choice, parts_max, part_bytes);
         claims.push(choice.claim.clone());
         Some(CompactionJob {
             parts,

@@ -40,7 +40,10 @@ use super::{
     manifest::Manifest,
     version::{Files, Version, VersionSet},
 };
-use crate::env::task::{Tasks, channel, watch};
+use crate::env::{
+    rare,
+    task::{Tasks, channel, watch},
+};
 use requests::REQUESTS_MAX;
 use state::guarded;
 use work::WorkState;
@@ -62,7 +65,7 @@ pub(crate) fn start(
     metadata: Bytes,
 ) -> (Arc<DbState>, Tasks) {
     let options = files.options().clone();
-    let (requests, receiver) = channel(REQUESTS_MAX);
+    let (requests, receiver) = channel(rare::bound("requests of workers", REQUESTS_MAX, 1));
     let share = Arc::clone(files.share());
     let pool = share.workers(&options);
     let db = Arc::new(DbState {

@@ -131,9 +131,10 @@ impl Listing<'_> {
 
     /// Returns the ranges that have all matches of a pattern.
     fn ranges_of(&self, pattern: &[u8]) -> Fallible<Vec<KeyRange>> {
-        if pattern.len() > PATTERN_BYTES_MAX {
+        let bytes_max = rare::bound("a pattern", PATTERN_BYTES_MAX, 4);
+        if pattern.len() > bytes_max {
             return Err(error(format_args!(
-                "a pattern has at most {PATTERN_BYTES_MAX} bytes"
+                "a pattern has at most {bytes_max} bytes"
             )));
         }
         Ok(self.database.ranges(&glob::literal_prefix(pattern)))

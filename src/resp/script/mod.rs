@@ -31,6 +31,7 @@ use self::{
 use crate::{
     RedisDatabase, RespServer,
     commands::integer,
+    env::rare,
     frame::{Fallible, OK, RespFrame, coded, error, shown, unshared_bytes},
     meter::{Shortage, UnitAbort},
     rng::Rng,
@@ -100,12 +101,13 @@ fn has_no_writes(source: &[u8]) -> Fallible<bool> {
 }
 
 fn check_length(source: &[u8]) -> Fallible<()> {
-    match source.len() <= SOURCE_BYTES_MAX {
-        true => Ok(()),
-        false => Err(error(format_args!(
-            "a script has at most {SOURCE_BYTES_MAX} bytes"
-        ))),
+    let bytes_max = rare::bound("the source of a script", SOURCE_BYTES_MAX, 48);
+    if source.len() > bytes_max {
+        return Err(error(format_args!(
+            "a script has at most {bytes_max} bytes"
+        )));
     }
+    Ok(())
 }
 
 /// Returns an error without the calls of the host's functions through which it has passed.

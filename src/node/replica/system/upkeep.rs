@@ -110,9 +110,14 @@ impl Upkeep {
             return;
         }
         let supported = permitted_version(&self.roster.borrow().members);
+        let awaited_ms_max = rare::bound(
+            "the wait for a version",
+            ANNOUNCEMENT_MS_MAX as usize,
+            2_000,
+        ) as u64;
         if supported <= proposer.cluster_version() {
             self.awaited_ms = 0;
-        } else if self.awaits_announcement(group) && self.awaited_ms < ANNOUNCEMENT_MS_MAX {
+        } else if self.awaits_announcement(group) && self.awaited_ms < awaited_ms_max {
             self.awaited_ms += group.limits.tick_ms;
         } else {
             self.next_version_ms = now_ms + VERSION_INTERVAL_MS;

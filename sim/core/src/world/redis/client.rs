@@ -49,6 +49,8 @@ pub(crate) struct StringClient {
 pub(super) fn exceeds_bound(reply: &RedisReply) -> bool {
     let beginnings = [
         "ERR more than",
+        "ERR a pattern has at most",
+        "ERR a script has at most",
         "ERR the script exceeds",
         "ERR the script needs more",
         "ERR the reply would be too large",
