@@ -143,7 +143,7 @@ pub(super) enum ClientCommand {
     Test(TestCommand),
     /// Run a load test and print throughput and latencies
     Workload(WorkloadArgs),
-    /// Create a CA and certificates for trials of TLS
+    /// Create a CA and certificates for TLS
     Cert(CertArgs),
     /// Execute commands line by line, from a terminal or a pipe
     Repl,

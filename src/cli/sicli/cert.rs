@@ -1,4 +1,4 @@
-//! `sicli cert`: a small certificate authority for trials of TLS.
+//! `sicli cert`: a small certificate authority.
 
 use std::{
     error::Error,
