@@ -67,7 +67,7 @@ impl TlsFiles {
                     &format!("{path}.{field}"),
                     "(unset)",
                     "is required for TLS",
-                    &format!("set it with {flag} FILE; `sicli cert` creates files for trials"),
+                    &format!("set it with {flag} FILE; `sicli cert` creates files"),
                 ));
             }
         }

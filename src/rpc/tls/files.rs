@@ -92,7 +92,7 @@ impl FileProblem {
             &field,
             file.display(),
             &format!("cannot be used: {}", self.problem),
-            "use a PEM file that this user can read; `sicli cert` creates files for trials",
+            "use a PEM file that this user can read; `sicli cert` creates files",
         )
     }
 }
