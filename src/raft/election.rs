@@ -178,6 +178,13 @@ impl Raft {
         }
     }
 
+    /// Returns true if this replica has only the state with which its group was founded, and knows of no election.
+    #[doc(hidden)]
+    pub fn awaits_first_election(&self) -> bool {
+        let log = &self.shared.log;
+        log.has_only_first_state() && log.last().term == self.shared.term
+    }
+
     /// Tells a candidate whose log ends at `last` that it lacks a committed entry, if it does. A replica that has
     /// lost entries or is outvoted says nothing: it could not lead in place of the candidate.
     fn report_committed(&mut self, candidate: NodeId, last: LogPosition) {

@@ -394,13 +394,6 @@ impl Raft {
         self.shared.log.bytes_between(after, to)
     }
 
-    /// Returns true if this replica has only the state with which its group was founded, and knows of no election.
-    #[doc(hidden)]
-    pub fn awaits_first_election(&self) -> bool {
-        let log = &self.shared.log;
-        log.has_only_first_state() && log.last().term == self.shared.term
-    }
-
     /// Returns the status without the peers' progress, which is cheaper than [`Raft::status`].
     pub fn brief(&self) -> ReplicaStatus {
         let shared = &self.shared;

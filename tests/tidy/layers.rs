@@ -57,8 +57,9 @@ const CHECKER_LAYERS: [(&str, u32); 9] = [
 ];
 
 /// The layer of every module in `sim/core/src/`. Plans, faults and oracles do not depend on the cluster.
-const SIM_LAYERS: [(&str, u32); 19] = [
+const SIM_LAYERS: [(&str, u32); 20] = [
     ("draw", 0),
+    ("retry", 0),
     ("rare", 1),
     ("plan", 1),
     ("trace", 1),
