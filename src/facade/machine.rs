@@ -18,12 +18,12 @@ pub use sisyphus_machine::ResumePoint as Standing;
 #[doc(hidden)]
 pub use sisyphus_machine::{
     CallBody, CarriedSession, CarriedState, ClientTxn, CommandTag, DirectiveBody, EntryOutcome,
-    Expiry, Footprint, FoundedLogs, HistoryItem, KeysAtRevision, MachineResources, OrderedBody,
-    PlacedShard, PlacementChange, QueryResources, REPLICA_COUNTS, ReservedBatch,
-    SEQUENCE_WRITES_MAX, SHARDS_MAX, SYSTEM_VOTER_COUNTS, ScanTurn, Selector, ShardAnswer,
-    ShardCall, ShardCommand, ShardLeader, ShardOrder, ShardPhase, ShardPlace, ShardPlacement,
-    ShardQuery, ShardReport, ShardSeeds, ShardSet, SlotMap, StoredHistory, TxnBatch, WatchSet,
-    ZONE_BYTES_MAX, carry_over, expiry_of, is_carried_over, owner_of, permitted_version,
+    Expiry, Footprint, FoundedLogs, HistoryItem, KeysAtRevision, MachineResources, MoveObstacle,
+    OrderedBody, PlacedShard, PlacementChange, QueryResources, REPLICA_COUNTS, ReservedBatch,
+    RevisionRequest, SEQUENCE_WRITES_MAX, SHARDS_MAX, SYSTEM_VOTER_COUNTS, ScanTurn, Selector,
+    ShardAnswer, ShardCall, ShardCommand, ShardLeader, ShardOrder, ShardPhase, ShardPlace,
+    ShardPlacement, ShardQuery, ShardReport, ShardSeeds, ShardSet, SlotMap, StoredHistory,
+    WatchSet, ZONE_BYTES_MAX, carry_over, expiry_of, is_carried_over, owner_of, permitted_version,
     revisions_of_command, session_index, single_slot, slot_of, slots_of, tag_of_command,
 };
 

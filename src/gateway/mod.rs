@@ -82,7 +82,10 @@ use sisyphus_raft as raft;
 use sisyphus_wire as rpc;
 
 use std::{
-    sync::{Arc, atomic::AtomicU64},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64},
+    },
     time::Duration,
 };
 
@@ -161,6 +164,8 @@ pub struct Gateway {
     trends: Arc<Mutex<Trends>>,
     /// The way to the source, in case the cluster is a mirror.
     source: Option<Arc<dyn SourceAccess>>,
+    /// True once a probe has found the node ready.
+    was_ready: Arc<AtomicBool>,
     /// The time of its creation, in microseconds.
     started_us: u64,
 }
@@ -189,6 +194,7 @@ impl Gateway {
             failures: Arc::default(),
             trends: Arc::default(),
             source: None,
+            was_ready: Arc::default(),
             started_us: clock.now_us(),
             clock,
             limits,

@@ -1,16 +1,14 @@
 //! The commands of operators about the nodes of the shards.
 
-use std::collections::BTreeSet;
-
 use super::{Gateway, RequestContext, SHARD};
 use crate::{
     GatewayError, GatewayResult,
     machine::{
-        PlacementChange, REPLICA_COUNTS, SYSTEM_VOTER_COUNTS, ShardCommand, ShardLeader,
-        ShardPlacement, SlotMap, since,
+        MemberHealth, PlacementChange, REPLICA_COUNTS, SYSTEM_VOTER_COUNTS, ShardCommand,
+        ShardLeader, ShardPlacement, SlotMap, since,
     },
     node::RequestError,
-    types::{NodeId, ShardId},
+    types::{NodeId, Revision, ShardId},
 };
 
 /// A command about the placement. It may be repeated.
@@ -32,15 +30,14 @@ pub enum PlacementCommand {
 }
 
 impl PlacementCommand {
-    /// Returns the change that executes the command; `None` if none is needed. `full` are the members without space. Errors: the
-    /// reason why it is impossible.
+    /// Returns the change that executes the command; `None` if none is needed. Errors: the reason why it is impossible.
     fn plan(
         self,
         placement: &ShardPlacement,
-        full: &BTreeSet<NodeId>,
+        members: &MemberHealth,
     ) -> Result<Option<PlacementChange>, String> {
         match self {
-            PlacementCommand::Move(_, _, to) if full.contains(&to) => Err(format!(
+            PlacementCommand::Move(_, _, to) if members.full.contains(&to) => Err(format!(
                 "member {} has the alarm NOSPACE: free space there, or choose another one",
                 to.0
             )),
@@ -60,7 +57,19 @@ impl PlacementCommand {
                 let is_due = known != placement.system_voters();
                 Ok(is_due.then_some(PlacementChange::SystemVoters(known)))
             }
-            PlacementCommand::Move(shard, from, to) => placement.plan_move(shard, from, to),
+            PlacementCommand::Move(shard, from, to) => {
+                let change = placement.plan_move(shard, from, to)?;
+                let is_known = members.sizes.contains_key(&shard) && members.active.contains(&to);
+                if change.is_some() && is_known && !placement.fits(shard, to, members) {
+                    return Err(format!(
+                        "member {} lacks {} MiB beside its reserve for shard {}: free space there, or choose another one",
+                        to.0,
+                        members.needed_bytes(shard).div_ceil(1 << 20),
+                        shard.0
+                    ));
+                }
+                Ok(change)
+            }
             PlacementCommand::Unpin(shard) => placement.plan_unpin(shard),
             PlacementCommand::Drain(node, is_drained) => placement.plan_drain(node, is_drained),
             PlacementCommand::Replicas(count) => {
@@ -89,6 +98,12 @@ impl Gateway {
     pub fn placed_slots(&self) -> Option<(SlotMap, ShardPlacement)> {
         let reader = self.host.stale(SHARD).ok()?;
         reader.with_order(|order| (order.map().clone(), order.placement().clone()))
+    }
+
+    /// Returns the number of revisions by which a replica at this revision is behind the last one that was assigned to its shard.
+    pub fn lag_of(&self, shard: ShardId, revision: Revision) -> Option<Revision> {
+        let reader = self.host.stale(SHARD).ok().filter(|_| shard != SHARD)?;
+        reader.with_order_of(shard, |order| order.last(shard).saturating_sub(revision))
     }
 
     /// Returns the leader of a shard that this node does not serve, if it answers soon.
@@ -127,7 +142,7 @@ impl Gateway {
     ) -> GatewayResult {
         loop {
             let placement = self.latest_placement(context).await?;
-            let planned = command.plan(&placement, &self.space_alarms());
+            let planned = command.plan(&placement, &self.host.member_health());
             let Some(change) = planned.map_err(RequestError::Invalid)? else {
                 return Ok(());
             };

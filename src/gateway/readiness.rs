@@ -1,5 +1,7 @@
 //! The readiness of a node. Probes check a read and the replicas; the health service and systemd wait for the replicas alone.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use super::{Consistency, Gateway, RequestContext};
 use crate::{GatewayError, GatewayResult, machine::Txn};
 
@@ -16,7 +18,9 @@ impl Gateway {
             Consistency::Linearizable => {
                 self.read_txn(Txn::default(), context).await?;
                 // A new member may have learned of the shards during the read.
-                self.await_replicas(context).await
+                self.await_replicas(context).await?;
+                self.was_ready.store(true, Relaxed);
+                Ok(())
             }
             Consistency::Stale(least) => Ok(self.stale_reader(least, context).await.map(drop)?),
         }
@@ -25,7 +29,10 @@ impl Gateway {
     /// Waits until this node holds its replicas of data shards, caught up and verified. Errors: what it lacks at the deadline.
     pub async fn await_replicas(&self, context: &RequestContext) -> GatewayResult {
         let reported = self.host.reported_revisions();
-        while let Some(reason) = self.host.lacks_replicas(&reported, self.absence()) {
+        // A node that serves does not leave the service for the sake of a zone.
+        let zone = || (!self.was_ready.load(Relaxed)).then(|| self.host.lacks_zone_replica())?;
+        while let Some(reason) = (self.host.lacks_replicas(&reported, self.absence())).or_else(zone)
+        {
             if !self.pause(context).await {
                 return Err(GatewayError::Unavailable(reason.into()));
             }

@@ -19,7 +19,7 @@ pub struct ShardRecovery {
     pub survivor: NodeId,
     /// The revision that this replica has applied. Later writes to the shard may be lost.
     pub kept: Revision,
-    /// The last revision that was assigned to the shard.
+    /// The last revision at which a client may have written to the shard.
     pub assigned: Revision,
     /// The members whose replicas are given up.
     pub abandoned: Vec<NodeId>,
@@ -95,7 +95,7 @@ impl Gateway {
             let replicas = Vec::from_iter(join_all(asked).await.into_iter().flatten());
             let (survivor, state) = choose_survivor((shard, placed), &replicas, chosen)
                 .map_err(RequestError::Invalid)?;
-            let assigned = system.with_order(|order| order.last(shard));
+            let assigned = system.with_order(|order| order.written(shard));
             let mut recovery = ShardRecovery {
                 survivor,
                 kept: state.revision,

@@ -110,11 +110,11 @@ pub use read::reader::Reader;
 #[doc(hidden)]
 pub use sharding::{
     CallBody, ClientTxn, Decision, DirectiveBody, EntryOutcome, Footprint, MemberHealth,
-    OrderedBody, PlacedShard, PlacementChange, QueryResources, REPLICA_COUNTS, RemoteReplicas,
-    ReplicaState, ReservedBatch, SHARDS_MAX, SYSTEM_VOTER_COUNTS, SentQuery, ShardAnswer,
-    ShardCall, ShardCommand, ShardLeader, ShardOrder, ShardPhase, ShardPlace, ShardPlacement,
-    ShardQuery, ShardReport, ShardSeeds, ShardSet, SlotMap, TxnBatch, ZONE_BYTES_MAX, owner_of,
-    session_index, single_slot, slot_of, slots_of,
+    MoveObstacle, NodeRoom, OrderedBody, PlacedShard, PlacementChange, QueryResources,
+    REPLICA_COUNTS, RemoteReplicas, ReplicaState, ReservedBatch, RevisionRequest, SHARDS_MAX,
+    SYSTEM_VOTER_COUNTS, SentQuery, ShardAnswer, ShardCall, ShardCommand, ShardLeader, ShardOrder,
+    ShardPhase, ShardPlace, ShardPlacement, ShardQuery, ShardReport, ShardSeeds, ShardSet, SlotMap,
+    ZONE_BYTES_MAX, owner_of, session_index, single_slot, slot_of, slots_of,
 };
 pub use snapshot::audit::{SnapshotAudit, SnapshotSummary};
 pub use snapshot::chunk::ChunkReader;

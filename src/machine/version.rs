@@ -94,6 +94,16 @@ pub mod since {
     pub const LOGGED_MEMBERS: u32 = 6;
     /// A cluster can be the mirror of another, and can be fenced by a mirror of its own.
     pub const MIRRORS: u32 = 6;
+    /// The members of a cluster with shards report their room, their replicas and their delay.
+    pub const LOAD_REPORTS: u32 = 6;
+    /// One entry assigns revisions to several shards.
+    pub const SHARED_ALLOCATIONS: u32 = 6;
+    /// A transaction over several slots reads the changes of earlier ones in its batch.
+    pub const OVERLAYS: u32 = 6;
+    /// A replica sends another node the previous values with its events.
+    pub const PREVIOUS_VALUES: u32 = 6;
+    /// The system group knows the last revision at which each shard may have been written.
+    pub const WRITE_MARKS: u32 = 6;
 }
 
 /// Returns the newest cluster version that these members permit.

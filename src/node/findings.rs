@@ -13,6 +13,7 @@ use crate::{
     machine::{MachineError, Reader, ShardSet},
     node::{
         FailureReason,
+        loads::MemberLoads,
         shard::{SYSTEM, data_shards, owner_of_file},
     },
     types::{NodeId, ShardId},
@@ -46,6 +47,8 @@ pub(crate) struct Findings {
     pub damaged: Mutex<BTreeMap<ShardId, FailureReason>>,
     /// True while the leader of the system group says that it does not hear this node.
     pub is_cut_off: AtomicBool,
+    /// The loads of the members of a cluster with shards.
+    pub loads: Mutex<MemberLoads>,
 }
 
 impl Findings {

@@ -32,6 +32,7 @@
 //! | `data_dir` | the owner of the data directory, its marks, and forcing a new cluster |
 //! | `log_store`, `status` | the Raft logs of all shards, and the log writer; the status for monitoring |
 //! | `disk_space`, `findings`, `forwarder`, `settings` | the state that the parts above share |
+//! | `loads` | the room, the replicas and the delay of each member of a cluster with shards |
 //! | `observe` | the events for an observer |
 //! | `failure` | the end of the service |
 //! | `error`, `files`, `membership`, `pace`, `result`, `shard`, `waiter` | basic types and functions |
@@ -93,6 +94,7 @@ mod files;
 mod findings;
 mod forwarder;
 mod host;
+mod loads;
 mod log_store;
 mod membership;
 mod observe;

@@ -339,7 +339,11 @@ impl Leader {
     /// it in an empty append.
     pub fn replicate(&mut self, shared: &mut SharedState, announce_commits: bool) {
         self.serve_reads(shared);
+        let held = std::mem::take(&mut shared.held_standbys);
         for (id, peer) in &mut self.peers {
+            if held.contains(id) && peer.is_streaming() && shared.called_standby != Some(*id) {
+                continue;
+            }
             send_due(shared, *id, peer);
             if announce_commits {
                 send_commit(shared, *id, peer);

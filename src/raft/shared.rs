@@ -83,6 +83,8 @@ pub(super) struct SharedState {
     pub unverified_learners: BTreeSet<NodeId>,
     /// The standby that is promoted once it has caught up.
     pub called_standby: Option<NodeId>,
+    /// The standbys that the next output leaves out.
+    pub held_standbys: Vec<NodeId>,
     /// True while no other voter may be replaced by a learner.
     pub keeps_voters: bool,
     /// The output for the next `ready`.
@@ -144,6 +146,7 @@ impl SharedState {
             held_learners: BTreeSet::new(),
             unverified_learners: BTreeSet::new(),
             called_standby: None,
+            held_standbys: Vec::new(),
             keeps_voters: false,
             out: Ready::default(),
             notices: Vec::new(),

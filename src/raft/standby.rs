@@ -80,6 +80,11 @@ impl Raft {
         self.shared.called_standby = standby;
     }
 
+    /// Sends these standbys no entries and no commit index with the next output, unless they are called or have lost the stream.
+    pub fn hold_standbys(&mut self, standbys: Vec<NodeId>) {
+        self.shared.held_standbys = standbys;
+    }
+
     /// Returns whether this replica has entries to write that can wait. They cannot once its leader may wait for an answer.
     pub fn defers_writing(&self) -> bool {
         let (Role::Follower(follower), shared) = (&self.role, &self.shared) else {

@@ -3,11 +3,12 @@
 use bytes::Bytes;
 
 use super::{
-    ConvertError, Envelope, PeerBody, RelayedFrame, SlotClaim,
+    ConvertError, Envelope, NodeLoadReport, PeerBody, RelayedFrame, SlotClaim,
     call::{CALL, CallAddress},
     claim::CLAIM,
     convert::notice::{NOTICE, decode_notice},
     decode, decode_call, decode_claim,
+    load::{LOAD, decode_load},
     relay::RELAYED,
 };
 use crate::{machine::ShardCall, raft::Notice, types::ShardId};
@@ -23,6 +24,8 @@ pub enum PeerFrame {
     Call(ShardCall),
     /// A claim on slots.
     Claim(SlotClaim),
+    /// The load of the sender.
+    Load(NodeLoadReport),
     /// Another frame, which passes a third node.
     Relayed(RelayedFrame),
 }
@@ -39,6 +42,10 @@ impl PeerFrame {
             Some(CLAIM) => {
                 let (address, claim) = decode_claim(frame)?;
                 (address, PeerFrame::Claim(claim))
+            }
+            Some(LOAD) => {
+                let (address, report) = decode_load(frame)?;
+                (address, PeerFrame::Load(report))
             }
             Some(NOTICE) => {
                 let (address, shard, notice) = decode_notice(frame)?;

@@ -10,6 +10,7 @@ mod convert;
 mod envelope;
 mod forward;
 mod frame;
+mod load;
 mod relay;
 mod report;
 mod transfer;
@@ -34,6 +35,8 @@ pub use envelope::{Envelope, PeerBody, StateHash};
 pub use forward::{Forward, ForwardReply, LeaderRequest, LeaderResult, LeaseRequest, LeaseTime};
 #[doc(hidden)]
 pub use frame::PeerFrame;
+#[doc(hidden)]
+pub use load::{NodeLoad, NodeLoadReport, encode_load};
 #[doc(hidden)]
 pub use relay::RelayedFrame;
 #[doc(hidden)]

@@ -37,8 +37,8 @@ pub(super) struct MergedOrder {
 #[derive(Debug)]
 pub(super) struct OpenEntry {
     entry: OrderedEntry,
-    /// The shard that it has given revisions to.
-    awaited: Option<ShardId>,
+    /// The shards that it has given revisions to, each with the last one.
+    awaited: Vec<(ShardId, Revision)>,
 }
 
 fn ensure(holds: bool, what: impl FnOnce() -> String) -> OracleResult {
@@ -104,17 +104,19 @@ impl MergedOrder {
         if let Ok(ShardCommand::Reserve { .. }) = ShardCommand::decode(execution.data.clone()) {
             self.undecided.clear();
         }
-        let mut awaited = None;
+        let mut awaited = Vec::new();
         match accepted(execution) {
-            Some(ShardCommand::Allocate {
-                shard,
-                count,
-                applied,
-            }) => {
-                self.check_reached(shard, applied)?;
-                let first = revision + 1 - Revision::from(count);
-                self.allocations.entry(revision).or_insert((first, shard));
-                awaited = (count > 0).then_some(shard);
+            Some(ShardCommand::Allocate(requests)) => {
+                let mut last = revision;
+                for request in requests.iter().rev() {
+                    self.check_reached(request.shard, request.applied)?;
+                    let first = last + 1 - Revision::from(request.count);
+                    self.allocations
+                        .entry(last)
+                        .or_insert((first, request.shard));
+                    awaited.extend((request.count > 0).then_some((request.shard, last)));
+                    last = first - 1;
+                }
             }
             Some(ShardCommand::Report(shard, report)) => {
                 self.check_reached(shard, report.revision)?
@@ -126,6 +128,9 @@ impl MergedOrder {
             }
             Some(ShardCommand::Decide { revision, .. }) => self.decide(execution, revision)?,
             _ => {}
+        }
+        if !execution.has_undecided {
+            self.undecided.clear();
         }
         for shard in execution.shards.iter().flat_map(|map| map.all().iter()) {
             ensure(
@@ -185,8 +190,9 @@ impl MergedOrder {
             .sharded
             .as_ref()
             .map_or(0, |(_, revision)| *revision);
-        let has_reached = |shard: ShardId| self.reached.get(&shard) >= Some(&last);
-        open.awaited.is_none_or(has_reached) && self.undecided.range(..=last).next().is_none()
+        let has_reached =
+            |(shard, last): &(ShardId, Revision)| self.reached.get(shard) >= Some(last);
+        open.awaited.iter().all(has_reached) && self.undecided.range(..=last).next().is_none()
     }
 
     /// Returns the first entry that has not been merged, with the writes at its revisions.
@@ -204,7 +210,10 @@ impl MergedOrder {
 
 #[cfg(test)]
 mod tests {
-    use sisyphus::{machine::SlotMap, raft::Membership};
+    use sisyphus::{
+        machine::{RevisionRequest, SlotMap},
+        raft::Membership,
+    };
 
     use super::*;
 
@@ -221,16 +230,17 @@ mod tests {
             membership: Membership::default(),
             shards: (shard == 0).then(|| SlotMap::new(2)),
             has_handed_over: false,
+            has_undecided: true,
         }
     }
 
     /// Gives the two revisions up to `last` to a shard.
     fn allocate(order: &mut MergedOrder, shard: u32, last: Revision) -> OpenEntry {
-        let command = ShardCommand::Allocate {
+        let command = ShardCommand::Allocate(vec![RevisionRequest {
             shard: ShardId(shard),
             count: 2,
             applied: 0,
-        };
+        }]);
         order.system_entry(&execution(0, last, &command)).unwrap()
     }
 

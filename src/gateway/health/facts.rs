@@ -4,7 +4,9 @@ use std::{collections::BTreeSet, time::Duration};
 
 use futures_util::future::join_all;
 
-use super::{HealthReport, MirrorReport, ProcessFacts, trends::TrendFacts};
+use super::{
+    HealthReport, MirrorReport, ProcessFacts, placement::PlacementFacts, trends::TrendFacts,
+};
 use crate::{
     Gateway, SHARD,
     node::{ShardStatus, SpaceStatus},
@@ -33,6 +35,8 @@ pub(super) struct HealthFacts {
     pub store_bytes: u64,
     pub members: Vec<MemberFacts>,
     pub shards: Vec<ShardFacts>,
+    /// `None` if the cluster has one shard.
+    pub placement: Option<PlacementFacts>,
     /// The members with each alarm; 0 stands for none in particular.
     pub corrupt: BTreeSet<NodeId>,
     pub full: BTreeSet<NodeId>,
@@ -145,6 +149,11 @@ impl Gateway {
             store_bytes: status.shards.iter().map(|it| it.lsm.bytes()).sum(),
             members: members.collect(),
             shards: self.shard_facts(&status.shards),
+            placement: self.placement().map(|placement| PlacementFacts {
+                placement,
+                members: self.host.member_health(),
+                slow: self.host.slow_members(),
+            }),
             failure: status.failure,
             disk: status.disk,
             corrupt: self.corruption_alarms(),

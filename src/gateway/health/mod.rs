@@ -9,6 +9,7 @@
 //! | `trends` | the facts that take several observations, such as a log that does not advance |
 //! | `rules` | the pure function from facts to findings |
 //! | `replicas` | its rules about this node's replicas |
+//! | `placement` | the facts and rules about zones, slow members and moves |
 //! | `process` | the facts and rules about certificates, backups and resources |
 //! | `load` | its rules about refusals, ceilings and the quota |
 //! | `mirror` | the state of a mirror, and the rules about mirrors and fences |
@@ -20,7 +21,7 @@
 //! them from the reports of the others.
 //!
 //! # Invariants
-//! * An election is no finding, and neither is a move.
+//! * An election is no finding, and neither is a move for balance.
 //! * Failing writes are critical. If no rule knows their cause, the failures themselves are the finding.
 //! * A node without a leader speaks for itself, because it cannot tell its own isolation from the loss of the others.
 //! * What a node cannot see is named in [`HealthReport::unknown`]. A running member without a report is also a finding.
@@ -30,6 +31,7 @@
 mod facts;
 mod load;
 mod mirror;
+mod placement;
 mod process;
 mod replicas;
 mod report;

@@ -127,6 +127,12 @@ pub enum FindingKind {
     MirrorBehind,
     /// The promotion of a mirror has fenced this cluster.
     Fenced,
+    /// One zone has most voters of a shard, although the members could avoid that.
+    ZoneAtRisk,
+    /// The commits of a member are much slower than those of the others.
+    MemberSlow,
+    /// A shard needs another replica, and no member can take it.
+    MoveBlocked,
     /// A kind of a later release.
     #[serde(other)]
     Other,
@@ -172,7 +178,7 @@ impl FindingKind {
     ];
 
     /// The other kinds that a node finds by itself.
-    const WARNINGS: [FindingKind; 20] = [
+    const WARNINGS: [FindingKind; 23] = [
         Self::MemberSilent,
         Self::AtRisk,
         Self::NoSpace,
@@ -193,6 +199,9 @@ impl FindingKind {
         Self::NearCeiling,
         Self::AboveQuota,
         Self::MirrorBehind,
+        Self::ZoneAtRisk,
+        Self::MemberSlow,
+        Self::MoveBlocked,
     ];
 
     /// Returns the kinds that a node finds without asking others, each with every severity that it can have.
@@ -213,10 +222,19 @@ impl FindingKind {
 
     /// Returns true if each node finds it by itself, from the state of the cluster. The others concern one node's disk, files or links.
     fn is_known_to_all(self) -> bool {
-        use FindingKind::{AtRisk, Corrupt, Fenced, MirrorStopped, NoLeader, NoSpace};
+        use FindingKind::{
+            AtRisk, Corrupt, Fenced, MirrorStopped, MoveBlocked, NoLeader, NoSpace, ZoneAtRisk,
+        };
         matches!(
             self,
-            NoLeader | Corrupt | AtRisk | NoSpace | MirrorStopped | Fenced
+            NoLeader
+                | Corrupt
+                | AtRisk
+                | NoSpace
+                | MirrorStopped
+                | Fenced
+                | ZoneAtRisk
+                | MoveBlocked
         )
     }
 }
@@ -347,7 +365,9 @@ impl HealthReport {
         for report in reports {
             let is_cut_off = connected.is_some() && !report.has_majority();
             let counts = |it: &&HealthFinding| match it.kind {
-                FindingKind::MemberSilent | FindingKind::AtRisk => !is_cut_off,
+                FindingKind::MemberSilent | FindingKind::AtRisk | FindingKind::MoveBlocked => {
+                    !is_cut_off
+                }
                 FindingKind::MemberUnknown => !is_cut_off && !has_report(it.member),
                 _ => true,
             };

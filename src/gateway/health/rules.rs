@@ -62,6 +62,7 @@ impl HealthFacts {
                     findings.extend(self.of_replica(shard));
                     report.shards.push(quorum);
                 }
+                findings.extend(self.of_placement());
                 findings.extend(self.of_elections());
                 findings.extend(self.of_even_voters());
                 if !findings.iter().any(HealthFinding::explains_failed_writes) {

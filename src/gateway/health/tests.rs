@@ -45,6 +45,7 @@ fn five_nodes(down: &[u64]) -> HealthFacts {
             shard(0, 1, LeaderKnowledge::Present),
             shard(1, 3, LeaderKnowledge::Unasked),
         ],
+        placement: None,
         failure: None,
         disk: Default::default(),
         corrupt: Default::default(),

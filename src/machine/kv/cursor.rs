@@ -11,8 +11,8 @@ use bytes::Bytes;
 
 use super::{
     deletions::DeletedRanges,
-    keyspace::{Keyspace, ShardEngine, StoredRange},
-    mvcc::{decode_part, stored_key, stored_range, user_key},
+    keyspace::{Keyspace, StoredRange},
+    mvcc::{decode_part, stored_range, user_key},
 };
 use crate::{
     KeyRange, KeyValue, MachineError, RangeEnd,
@@ -55,7 +55,7 @@ pub(crate) struct Cursor<'a> {
     /// The rest of the stored keys.
     stored: Option<StoredRange>,
     /// A single key until it is looked up, and the revision. In a lookup the engine's filters skip tables that do not have it.
-    single: Option<(ShardEngine<'a>, Bytes, Revision)>,
+    single: Option<(Keyspace<'a>, Bytes, Revision)>,
     part: ValuePart,
     /// The next stored key, once it was looked for.
     head: Option<(Bytes, VersionedValue)>,
@@ -103,7 +103,7 @@ impl<'a> Cursor<'a> {
             reads: 0,
         };
         if keys.end == RangeEnd::Single {
-            cursor.single = Some((db.engine_of(&keys.start), keys.start.clone(), at));
+            cursor.single = Some((db, keys.start.clone(), at));
         } else if let Some(Range { start, end }) = stored_range(keys) {
             cursor.stored = Some(db.range([&start, &end], at, part));
         }
@@ -213,7 +213,7 @@ impl<'a> Cursor<'a> {
     /// Looks for the next stored key, if it is not known.
     async fn fill(&mut self) -> Result<(), MachineError> {
         if let Some((db, key, at)) = self.single.take() {
-            let found = db.get(&stored_key(&key), at, self.part).await?;
+            let found = db.get(&key, at, self.part).await?;
             self.reads = u64::from(found.is_some());
             self.head = found.map(|found| (key, found));
         }

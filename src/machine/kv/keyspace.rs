@@ -11,7 +11,7 @@ use std::{
 
 use bytes::Bytes;
 
-use super::mvcc;
+use super::{batch_keys::BatchRange, mvcc};
 use crate::{
     env::task::yield_now,
     lsm::{self, Db, LsmError, Seq, ValuePart, VersionedValue},
@@ -34,6 +34,8 @@ pub(crate) enum StoredRange {
     Own(Box<lsm::Range>),
     /// Those of several.
     Merged(Box<MergedSources<ShardRange, VersionedValue>>),
+    /// Those of several, as a transaction of a batch sees them.
+    Batch(Box<BatchRange>),
 }
 
 /// The engine of one shard.
@@ -73,12 +75,25 @@ impl<'a> From<&'a Db> for Keyspace<'a> {
     }
 }
 
-impl<'a> Keyspace<'a> {
-    /// Returns the engine that has a user's key.
-    pub fn engine_of(self, key: &[u8]) -> ShardEngine<'a> {
-        match self {
+impl Keyspace<'_> {
+    /// Looks up a user's key, with this part of its value.
+    pub async fn get(
+        self,
+        key: &[u8],
+        at: Revision,
+        part: ValuePart,
+    ) -> Result<Option<VersionedValue>, LsmError> {
+        let stored = mvcc::stored_key(key);
+        let engine = match self {
             Keyspace::Own(db) => ShardEngine::Local(db),
-            Keyspace::Shards(shards) => shards.engine_of(key),
+            Keyspace::Shards(shards) => match shards.batch.get(&stored, at) {
+                Some(changed) => return Ok(changed),
+                None => shards.engine_of(key),
+            },
+        };
+        match engine {
+            ShardEngine::Local(db) => db.get_part(&stored, || at, part).await,
+            ShardEngine::Remote(shard) => Ok(Box::pin(shard.get(stored.into(), at, part)).await),
         }
     }
 
@@ -95,24 +110,11 @@ impl<'a> Keyspace<'a> {
         match self {
             Keyspace::Own(db) => StoredRange::Own(Box::new(local(db))),
             Keyspace::Shards(shards) => {
-                StoredRange::Merged(Box::new(MergedSources::new(shards.engines().map(of))))
-            }
-        }
-    }
-}
-
-impl ShardEngine<'_> {
-    /// Looks up a stored key, with this part of its value.
-    pub async fn get(
-        self,
-        key: &[u8],
-        at: Revision,
-        part: ValuePart,
-    ) -> Result<Option<VersionedValue>, LsmError> {
-        match self {
-            ShardEngine::Local(db) => db.get_part(key, || at, part).await,
-            ShardEngine::Remote(shard) => {
-                Ok(Box::pin(shard.get(Bytes::copy_from_slice(key), at, part)).await)
+                let engines = || MergedSources::new(shards.engines().map(of));
+                match shards.batch.range([start, end], at, part, engines) {
+                    Some(range) => StoredRange::Batch(Box::new(range)),
+                    None => StoredRange::Merged(Box::new(engines())),
+                }
             }
         }
     }
@@ -124,6 +126,7 @@ impl StoredRange {
         match self {
             StoredRange::Own(range) => range.next().await,
             StoredRange::Merged(merged) => merged.next().await,
+            StoredRange::Batch(range) => Box::pin(range.next()).await,
         }
     }
 
@@ -133,6 +136,7 @@ impl StoredRange {
         let merged = match self {
             StoredRange::Own(range) => return range.skip(keys_max).await,
             StoredRange::Merged(merged) => merged,
+            StoredRange::Batch(range) => return Ok(Box::pin(range.next()).await?.is_some().into()),
         };
         while let Some(place) = merged.unread.last() {
             match merged.sources[*place].0.skip(keys_max).await? {
@@ -148,6 +152,7 @@ impl StoredRange {
         match self {
             StoredRange::Own(range) => range.hidden(),
             StoredRange::Merged(merged) => merged.sources.iter().map(|it| it.0.hidden()).sum(),
+            StoredRange::Batch(_) => 0,
         }
     }
 }

@@ -36,6 +36,7 @@
 //!   costs a Bloom filter for a new key, a block for an old one, and nothing for one that was written recently
 //!   (`latest_keys`). A list seeks past the old versions of its keys, unless they were listed recently (`hot_ranges`).
 
+pub(crate) mod batch_keys;
 pub(crate) mod change_counts;
 mod compare;
 pub(crate) mod cursor;

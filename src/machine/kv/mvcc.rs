@@ -261,7 +261,7 @@ pub(crate) async fn read(
     at: Revision,
     part: ValuePart,
 ) -> Result<Option<KeyValue>, MachineError> {
-    let found = db.engine_of(key).get(&stored_key(key), at, part).await?;
+    let found = db.get(key, at, part).await?;
     let kv = found.map(|found| decode_part(key.clone(), found, part));
     kv.transpose()
 }

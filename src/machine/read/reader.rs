@@ -293,7 +293,7 @@ impl Reader {
             let at = view.revision;
             let view = self.gather_shards(view, touched, at).await;
             if let Some(gathered) = &view.gathered {
-                gathered.expect_txn(txn, &view);
+                gathered.expect_txn(txn, &view, &[]);
                 Box::pin(gathered.fetch_expected()).await;
             }
             let db = view.keyspace(&self.db);

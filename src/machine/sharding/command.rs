@@ -12,6 +12,7 @@
 //!                 | 10 u8                                                                 reconcile
 //!                 | 11 u8 | revision varint | parts | deletions | outcome bytes | header  decide
 //!                 | 12 u8 | shard varint | survivor varint | epoch varint                 recover
+//!                 | 13 u8 | (shard varint | count varint | applied varint)*               allocate to several
 //! body      0 u8: close   1 u8 | used varint | command   2 u8 | [command]   3 u8 | [writes]   4 u8 | common state
 //!           5 u8 | deletions and writes   6 u8 | slot map
 //! ```
@@ -45,15 +46,9 @@ pub enum ShardCommand {
         /// True if it has waited for the others long enough, so that a majority suffices.
         is_impatient: bool,
     },
-    /// Assigns the next revisions to a shard.
-    Allocate {
-        /// The shard.
-        shard: ShardId,
-        /// The number of revisions.
-        count: u16,
-        /// The revision that the shard has applied.
-        applied: Revision,
-    },
+    /// Assigns the next revisions to shards, in this order. More than one need the cluster version
+    /// [`SHARED_ALLOCATIONS`](crate::since::SHARED_ALLOCATIONS).
+    Allocate(Vec<RevisionRequest>),
     /// Tells the progress and the members of a shard.
     Report(ShardId, ShardReport),
     /// Aborts the undecided reservations, and reserves the next revisions for transactions.
@@ -96,6 +91,32 @@ pub enum ShardCommand {
         /// The effect.
         body: OrderedBody,
     },
+}
+
+/// The request of a shard for revisions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RevisionRequest {
+    /// The shard.
+    pub shard: ShardId,
+    /// The number of revisions.
+    pub count: u16,
+    /// The revision that the shard has applied.
+    pub applied: Revision,
+}
+
+impl RevisionRequest {
+    fn numbers(&self) -> [u64; 3] {
+        [self.shard.0.into(), self.count.into(), self.applied]
+    }
+
+    fn decode(input: &mut Decoder) -> Result<RevisionRequest, DecodeError> {
+        Ok(RevisionRequest {
+            shard: shard(input)?,
+            count: (input.varint("a number of revisions")?.try_into())
+                .map_err(|_| input.error("too many revisions"))?,
+            applied: input.varint("a revision")?,
+        })
+    }
 }
 
 /// The effect of an entry in a data shard.
@@ -180,11 +201,14 @@ impl ShardCommand {
                 node,
                 is_impatient,
             } => begin(2, &[(*shards).into(), node.0, (*is_impatient).into()]),
-            ShardCommand::Allocate {
-                shard,
-                count,
-                applied,
-            } => begin(3, &[shard.0.into(), (*count).into(), *applied]),
+            ShardCommand::Allocate(requests) => match &requests[..] {
+                [only] => begin(3, &only.numbers()),
+                all => {
+                    begin(13, &[all.len() as u64]);
+                    let numbers = all.iter().flat_map(RevisionRequest::numbers);
+                    numbers.for_each(|it| put_varint(&mut out, it));
+                }
+            },
             ShardCommand::Report(shard, report) => {
                 begin(4, &[shard.0.into()]);
                 report.encode(&mut out);
@@ -256,11 +280,10 @@ impl ShardCommand {
                 node: NodeId(input.varint("a node")?),
                 is_impatient: flag(input)?,
             },
-            3 => ShardCommand::Allocate {
-                shard: shard(input)?,
-                count: (input.varint("a number of revisions")?.try_into())
-                    .map_err(|_| input.error("too many revisions"))?,
-                applied: input.varint("a revision")?,
+            3 => ShardCommand::Allocate(vec![RevisionRequest::decode(input)?]),
+            13 => match list(input, RevisionRequest::decode)? {
+                requests if requests.len() > 1 => ShardCommand::Allocate(requests),
+                _ => return Err(input.error("an allocation for too few shards")),
             },
             4 => ShardCommand::Report(shard(input)?, ShardReport::decode(input)?),
             5 => ShardCommand::Reserve {

@@ -96,7 +96,8 @@ impl EventFeed {
         if let Some(answer) = self.call.as_mut().and_then(SentQuery::try_answer) {
             self.call = None;
             match answer {
-                Some(ShardAnswer::Events([after, through], events)) => {
+                Some(ShardAnswer::Events([after, through], events, previous)) => {
+                    (previous.into_iter()).for_each(|(at, kv)| system.keep_version(at, kv));
                     if after > self.revision {
                         rare::probe("the events of a shard on another node had left its memory");
                         self.events.reset(after);
@@ -122,6 +123,7 @@ impl EventFeed {
             span: [self.revision, last],
             filter_id: filter.id,
             filter: (!is_known).then(|| filter.ranges.clone()),
+            wants_previous: system.wants_previous(),
         }
     }
 }

@@ -13,9 +13,10 @@ use bytes::Bytes;
 
 use super::{RemoteShard, SHARDS_MAX, ShardPhase, ShardSet, SlotMap};
 use crate::{
-    ChangeEvent, KeyRange, MachineError, RangeEnd, Reader, Snapshot, Txn,
+    KeyRange, MachineError, RangeEnd, Reader, Snapshot, Txn,
     env::task::select,
     kv::{
+        batch_keys::{BatchKeys, StoredRangeRead},
         keyspace::{PinnedKeys, ShardEngine},
         mvcc,
         txn::readable,
@@ -25,10 +26,6 @@ use crate::{
     read::{range_summaries::PartialSummary, reader::View},
     types::{Revision, ShardId},
 };
-
-/// The most events whose previous versions are fetched ahead, and the size of those in bytes.
-const AHEAD_EVENTS: usize = 256;
-const AHEAD_BYTES: usize = 1 << 20;
 
 /// The most first pages of ranges that one read asks for ahead: as many as one range has with the most shards.
 const RANGES_AHEAD: usize = SHARDS_MAX as usize;
@@ -42,6 +39,8 @@ pub struct GatheredShards {
     map: SlotMap,
     /// The shards by id, each with the revision that it has reached.
     replicas: Vec<(ShardId, Revision, GatheredReplica)>,
+    /// The keys in memory, if the read is that of a batch of transactions.
+    pub(crate) batch: BatchKeys,
 }
 
 /// Each read gathers its own replicas, so a value equals only itself.
@@ -66,7 +65,11 @@ impl GatheredShards {
             let replica = GatheredReplica::at(system, shard, map.shards(), need).await;
             replicas.push((shard, need, replica));
         }
-        GatheredShards { map, replicas }
+        GatheredShards {
+            map,
+            replicas,
+            batch: BatchKeys::default(),
+        }
     }
 
     /// Returns true if no replica was replaced, removed or split, and none has compacted a revision.
@@ -120,8 +123,8 @@ impl GatheredShards {
         }
     }
 
-    /// Announces the reads of both branches of a transaction on a view.
-    pub(crate) fn expect_txn(&self, txn: &Txn, view: &View) {
+    /// Announces the reads of both branches of a transaction on a view, except those of the latest keys that are `shared`.
+    pub(crate) fn expect_txn(&self, txn: &Txn, view: &View, shared: &[StoredRangeRead]) {
         if !self.has_remote() {
             return;
         }
@@ -131,11 +134,18 @@ impl GatheredShards {
             };
             if keys.end == RangeEnd::Single {
                 self.expect([(&keys.start, at, part)].into_iter());
-            } else if let Some(range) = mvcc::stored_range(keys) {
-                let bounds = [range.start, range.end].map(Bytes::from);
-                (self.remote()).for_each(|shard| shard.expect_range(bounds.clone(), at, part));
+            } else if let Some(read) = range_read(keys, part)
+                && !(revision == 0 && shared.contains(&read))
+            {
+                self.expect_range(&read, at);
             }
         });
+    }
+
+    /// Announces the read of a range.
+    pub(super) fn expect_range(&self, (bounds, is_whole): &StoredRangeRead, at: Revision) {
+        let part = mvcc::part(*is_whole);
+        (self.remote()).for_each(|shard| shard.expect_range(bounds.clone(), at, part));
     }
 
     /// Asks all shards on other nodes for what was announced, at the same time.
@@ -202,6 +212,13 @@ impl GatheredShards {
         }
         move |view| view.compacted >= compacted && view.shards() >= shards
     }
+}
+
+/// Returns the stored keys of a range; `None` if it is a single key, or has none.
+pub(super) fn range_read(keys: &KeyRange, part: ValuePart) -> Option<StoredRangeRead> {
+    let range = mvcc::stored_range(keys).filter(|_| keys.end != RangeEnd::Single)?;
+    let bounds = [range.start, range.end].map(Bytes::from);
+    Some((bounds, part == ValuePart::Whole))
 }
 
 impl GatheredReplica {
@@ -317,42 +334,6 @@ impl Reader {
         if let GatheredReplica::Remote(it) = GatheredReplica::at(self, shard, shards, need).await {
             it.reach().await;
         }
-    }
-
-    /// Fetches the [previous versions](Self::before) of the first events from other nodes together. Returns the number of events
-    /// for which this need not be called again.
-    pub async fn fetch_previous(&self, events: &[ChangeEvent]) -> usize {
-        let (Some(map), [.., _, last]) = (self.slot_map(), events) else {
-            return events.len();
-        };
-        let (view, events) = (
-            self.steady().await,
-            &events[..events.len().min(AHEAD_EVENTS)],
-        );
-        let is_wanted = |it: &&ChangeEvent| !it.is_creation() && it.revision > view.compacted;
-        let wanted = events.iter().filter(is_wanted);
-        let wanted: Vec<_> = wanted
-            .filter(|it| self.is_remote(map.shard_of(&it.key)))
-            .collect();
-        let set = |map: &SlotMap| wanted.iter().map(|it| map.shard_of(&it.key)).collect();
-        let view = self.gather_shards(view, set, last.revision - 1).await;
-        if let Some(gathered) = &view.gathered {
-            gathered.expect(
-                wanted
-                    .iter()
-                    .map(|it| (&it.key, it.revision - 1, ValuePart::Whole)),
-            );
-        }
-        let mut bytes = 0;
-        for event in wanted {
-            // The read of the event itself reports an error.
-            let kv = self.version(&view, &event.key, event.revision - 1).await;
-            bytes += kv.ok().flatten().map_or(0, |kv| kv.value.len());
-            if bytes >= AHEAD_BYTES {
-                return events.partition_point(|it| it.revision <= event.revision);
-            }
-        }
-        events.len()
     }
 
     /// Returns a snapshot of the system group with the keys of all shards. `None` if a shard has been

@@ -5,7 +5,7 @@ use std::{
     future::pending,
     sync::{
         Arc, OnceLock, Weak,
-        atomic::{AtomicU32, AtomicU64},
+        atomic::{AtomicU32, AtomicU64, AtomicUsize},
     },
 };
 
@@ -43,6 +43,8 @@ pub struct LocalShards {
     /// The events from other nodes, and the right to merge.
     pub(super) feeds: Mutex<EventFeeds>,
     pub(super) stall: Mutex<MergeStall>,
+    /// The number of ticks for which the feeds still carry previous values.
+    pub(super) previous_ticks: AtomicUsize,
     /// The revisions of the last entries, for the archive.
     pub(super) marks: Mutex<RevisionMarks>,
     /// The state before the last batch of reservations, until the leader takes it.
@@ -62,6 +64,7 @@ impl Default for LocalShards {
             resolved: watch::Sender::new(0),
             feeds: Mutex::default(),
             stall: Mutex::default(),
+            previous_ticks: 0.into(),
             marks: Mutex::default(),
             reserved: Mutex::default(),
         }

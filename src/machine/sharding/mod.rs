@@ -6,7 +6,7 @@
 //!
 //! | request | path |
 //! |---|---|
-//! | write to one slot (`slots`) | The shard's leader commits `Allocate` in the system group for the requests that have arrived, and proposes each as an `Ordered` entry. |
+//! | write to one slot (`slots`) | The leader's node commits `Allocate` in the system group for the requests that have arrived at its shards. The leader proposes each as an `Ordered` entry. |
 //! | lease, user, compaction, alarm | The system group applies it, and queues a *directive*: a command that every shard applies at that revision (`order`). |
 //! | write to several slots | The system leader commits `Reserve`, an undecided directive at which the written shards wait. It evaluates the transaction just below it (`reservation`), and commits `Decide`. |
 //! | read | The system state gives a revision and the last one assigned to each shard. The read waits until its shards are there (`gather`). |
@@ -38,8 +38,8 @@
 //!
 //! * A split copies instead of linking files. With links, each new shard would have to hide foreign slots, and read all inherited
 //!   files to drop them. The copy reads them once, and needs their size again on disk.
-//! * A transaction that touches what an earlier one of its batch has written waits for the next batch (`footprint`). So they need no
-//!   common overlay, and each has a decision of its own, which a repeated request can void without affecting the others.
+//! * The transactions of a batch are evaluated in order, on an overlay of their changes (`kv/batch_keys`). Each still has a decision
+//!   of its own, which a repeated request can void. That aborts the later ones, because they may have read its changes.
 //! * Watches see one merged stream per node, so that an event is still matched once. A shard that does not advance therefore
 //!   delays all watches for an election timeout. Then those of single keys go on (`watch/ahead`).
 //! * A backup is the state of the system group with the merged keys, and its log has the merged changes (`archive`). So it can be
@@ -54,7 +54,7 @@
 //!
 //! # Left out
 //!
-//! * Balance by size or load: the hash gives all shards about the same.
+//! * Balance by size or traffic: the hash gives all shards about the same.
 //! * Merges of shards.
 
 mod archive;
@@ -68,6 +68,7 @@ mod local;
 mod order;
 mod parent;
 mod placement;
+mod previous;
 mod reconciliation;
 mod remote;
 mod reservation;
@@ -81,16 +82,16 @@ mod system;
 mod tests;
 
 pub(super) use archive::unpack;
-pub use command::{DirectiveBody, OrderedBody, ShardCommand, session_index};
+pub use command::{DirectiveBody, OrderedBody, RevisionRequest, ShardCommand, session_index};
 pub(super) use command::{SHARD_COMMAND, inner_command};
 pub use decision::Decision;
-pub use footprint::{Footprint, TxnBatch, single_slot};
+pub use footprint::{Footprint, single_slot};
 pub(super) use gather::{GatheredShards, SomeShards};
 pub(super) use local::LocalShards;
 pub use order::ShardOrder;
 pub use placement::{
-    MemberHealth, PlacedShard, PlacementChange, REPLICA_COUNTS, SYSTEM_VOTER_COUNTS, ShardPlace,
-    ShardPlacement, ShardReport, ZONE_BYTES_MAX,
+    MemberHealth, MoveObstacle, NodeRoom, PlacedShard, PlacementChange, REPLICA_COUNTS,
+    SYSTEM_VOTER_COUNTS, ShardPlace, ShardPlacement, ShardReport, ZONE_BYTES_MAX,
 };
 pub use remote::{
     CallBody, QueryResources, RemoteReplicas, ReplicaState, SentQuery, ShardAnswer, ShardCall,

@@ -14,7 +14,8 @@ use self::{
     split::FurtherSplit,
 };
 use super::{
-    Decision, DirectiveBody, PlacementChange, ShardPlacement, ShardReport, ShardSet, SlotMap,
+    Decision, DirectiveBody, PlacementChange, RevisionRequest, ShardPlacement, ShardReport,
+    ShardSet, SlotMap,
 };
 use crate::{
     raft::Membership,
@@ -35,6 +36,8 @@ pub struct ShardOrder {
     queue: DirectiveQueue,
     /// True from cluster version 5 on, when the backlogs of the shards are independent.
     has_backlogs: bool,
+    /// True from cluster version 6 on. Before, every revision of a shard counts as a write.
+    marks_writes: bool,
     /// The nodes of the shards.
     placement: ShardPlacement,
     map: SlotMap,
@@ -51,6 +54,8 @@ struct ShardMarks {
     last: Revision,
     /// The highest revision that it has reported as applied.
     applied: Revision,
+    /// The highest revision that was allocated or reserved for its writes.
+    written: Revision,
 }
 
 impl ShardMarks {
@@ -59,6 +64,7 @@ impl ShardMarks {
         ShardMarks {
             last: revision,
             applied: revision,
+            written: revision,
         }
     }
 }
@@ -87,6 +93,21 @@ impl ShardOrder {
     /// Returns the highest revision that was assigned to a shard.
     pub fn last(&self, shard: ShardId) -> Revision {
         self.marks(shard).last
+    }
+
+    /// Returns the highest revision at which a client may have written to a shard.
+    pub fn written(&self, shard: ShardId) -> Revision {
+        self.marks(shard).written
+    }
+
+    /// Returns true if a shard exists, and none of its directives is held. Otherwise it must get no revision.
+    pub fn may_allocate(&self, shard: ShardId) -> bool {
+        shard.0 <= self.shards() && self.queue.backlog(shard).held_from.is_none()
+    }
+
+    /// Returns the revision with which the shards of the last split begin.
+    pub fn split_revision(&self) -> Revision {
+        self.split
     }
 
     /// Returns the highest revision that a shard has reported as applied.
@@ -169,6 +190,7 @@ impl ShardOrder {
             shards: vec![ShardMarks::at(split); shards],
             queue: DirectiveQueue::new(vec![Backlog::default(); shards]),
             has_backlogs: version >= since::BACKLOGS,
+            marks_writes: version >= since::WRITE_MARKS,
             placement: match version >= since::REBUILDS {
                 true => placement.with_defaults(),
                 false => placement,
@@ -185,6 +207,7 @@ impl ShardOrder {
     /// Takes the rules of a later cluster version.
     pub(super) fn raise_version(&mut self, version: u32) {
         self.has_backlogs = version >= since::BACKLOGS;
+        self.marks_writes = version >= since::WRITE_MARKS;
         for revision in Vec::from_iter(self.queue.directives.keys().copied()) {
             if !self.is_undecided(revision) {
                 self.retire_decided(revision);
@@ -197,7 +220,7 @@ impl ShardOrder {
         Some(&self.seed).filter(|seed| !seed.is_empty())
     }
 
-    /// Returns true if the backlogs of the shards are independent, and the encoding is that of cluster version 5.
+    /// Returns true if the backlogs of the shards are independent.
     pub(super) fn has_backlogs(&self) -> bool {
         self.has_backlogs
     }
@@ -215,17 +238,15 @@ impl ShardOrder {
         self.is_full_for(self.map.all())
     }
 
-    /// Returns true if directives of a shard are held, so that it must get no revision.
-    pub(super) fn is_held(&self, shard: ShardId) -> bool {
-        self.queue.backlog(shard).held_from.is_some()
-    }
-
-    /// Assigns the next revisions to a shard.
-    pub(super) fn allocate(&mut self, shard: ShardId, count: u16, applied: Revision) {
-        // First, since it may add a directive, and the reply names the last revision.
-        self.confirm(shard, applied);
-        self.revision += Revision::from(count);
-        self.shards[shard.0 as usize - 1].last = self.revision;
+    /// Assigns the next revisions to shards, without a gap.
+    pub(super) fn allocate(&mut self, requests: &[RevisionRequest]) {
+        // First, since that may add a directive, and the reply names the last revision.
+        (requests.iter()).for_each(|it| self.confirm(it.shard, it.applied));
+        for request in requests {
+            self.revision += Revision::from(request.count);
+            let marks = &mut self.shards[request.shard.0 as usize - 1];
+            (marks.last, marks.written) = (self.revision, self.revision);
+        }
     }
 
     /// Leaves out the revisions up to a later one.
@@ -316,8 +337,13 @@ impl ShardOrder {
 
     fn push(&mut self, shards: ShardSet, content: DirectiveContent) {
         self.revision += 1;
+        let may_write = content == DirectiveContent::Undecided || !self.marks_writes;
         for shard in shards.iter() {
-            self.shards[shard.0 as usize - 1].last = self.revision;
+            let marks = &mut self.shards[shard.0 as usize - 1];
+            marks.last = self.revision;
+            if may_write {
+                marks.written = self.revision;
+            }
         }
         self.queue.push(self.revision, shards, content);
     }

@@ -1,12 +1,15 @@
 //! The evaluation of transactions over several slots, on the leader of the system group, between `Reserve` and `Decide`.
 
-use std::sync::Arc;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use bytes::Bytes;
 
 use super::{
     Decision, Footprint, GatheredShards, ShardCommand, ShardSet, SlotMap,
-    decision::DecisionBuilder, single_slot,
+    decision::DecisionBuilder, gather::range_read, single_slot,
 };
 use crate::{
     Bounds, Command, CommandTag, KeyRange, MachineError, Outcome, Reader, Refusal, Request, Txn,
@@ -16,9 +19,12 @@ use crate::{
     decision_bytes_max, encode_outcome,
     env::rare,
     kv::{
+        batch_keys::{BatchKeys, StoredKey, StoredRangeRead},
+        deletions::PlannedWrites,
+        mvcc,
         scan_turns::Slices,
         txn::{Stop, TxnPlan, plan},
-        txn_reads::oldest_read,
+        txn_reads::{oldest_read, visit_reads},
     },
     lease::leases::Leases,
     read::reader::View,
@@ -27,6 +33,12 @@ use crate::{
     tag_of_command,
     types::{Revision, ShardId},
 };
+
+/// The most stored keys in the overlay of a batch.
+const OVERLAY_KEYS_MAX: usize = 4_096;
+
+/// The size of the ranges that a batch reads once for several transactions, in bytes.
+const SHARED_BYTES_MAX: usize = 1 << 20;
 
 /// The transaction of a client.
 pub struct ClientTxn {
@@ -50,7 +62,7 @@ pub struct ReservedBatch {
     now_ms: Option<u64>,
     /// The last revision that was assigned to each shard, by id from 1.
     last: Vec<Revision>,
-    /// The ranges that the decisions so far may have changed.
+    /// The ranges that the decisions so far may have changed beside the overlay.
     changed: Vec<KeyRange>,
 }
 
@@ -150,17 +162,55 @@ impl ReservedBatch {
     }
 
     /// Fetches the keys of the batch from all gathered shards on other nodes, in one round.
-    pub async fn fetch(&self, txns: &[ClientTxn]) {
-        if let Some(gathered) = &self.view.gathered {
-            (txns.iter()).for_each(|request| gathered.expect_txn(&request.txn, &self.view));
-            gathered.fetch_expected().await;
+    pub async fn fetch(&mut self, system: &Reader, txns: &[ClientTxn]) {
+        let gathered = self.view.gathered.as_deref();
+        let gathered = gathered.expect("the shards are gathered");
+        let repeated = repeated_ranges(txns);
+        (repeated.iter()).for_each(|read| gathered.expect_range(read, self.base()));
+        (txns.iter()).for_each(|request| gathered.expect_txn(&request.txn, &self.view, &repeated));
+        gathered.fetch_expected().await;
+        let mut room = rare::bound("the shared ranges of a batch", SHARED_BYTES_MAX, 64);
+        let mut ranges = BTreeMap::new();
+        for read in repeated {
+            let Some(keys) = self.read_within(system, &read, &mut room).await else {
+                break;
+            };
+            ranges.insert(read, keys.into());
         }
+        *self.keys_mut() = BatchKeys::new(self.base(), ranges);
     }
 
-    /// Returns true if a transaction needs a later batch, because a decision of this one changes what it touches.
-    pub fn is_outdated_for(&self, request: &ClientTxn) -> bool {
-        let footprint = &request.footprint;
-        self.changed.iter().any(|keys| footprint.touches(keys))
+    /// Reads a range before the batch, and takes its size from `room`. `None` if it does not fit or fails: each transaction then
+    /// reads what it needs.
+    async fn read_within(
+        &self,
+        system: &Reader,
+        ([start, end], is_whole): &StoredRangeRead,
+        room: &mut usize,
+    ) -> Option<Vec<StoredKey>> {
+        let engines = self.view.keyspace(&system.db);
+        let mut range = engines.range([start, end], self.base(), mvcc::part(*is_whole));
+        let mut keys = Vec::new();
+        while let Some((key, found)) = range.next().await.ok()? {
+            *room = room.checked_sub(size_of::<StoredKey>() + key.len() + found.value.len())?;
+            keys.push((key, found));
+        }
+        Some(keys)
+    }
+
+    /// Returns true if a transaction needs a later batch: a decision of this one changes what it touches beside the overlay, or
+    /// it names a revision of this batch, which the overlay does not tell apart.
+    pub fn is_outdated_for(&self, request: &ClientTxn, place: usize) -> bool {
+        let decided = self.base() + 1..=self.base() + place as Revision;
+        let mut names_decided = false;
+        visit_reads(&request.txn, &mut |_, revision, _| {
+            names_decided |= decided.contains(&revision);
+        });
+        names_decided
+            || self
+                .changed
+                .iter()
+                .any(|keys| request.footprint.touches(keys))
     }
 
     /// Evaluates the transaction at a place of the batch, whose shards are gathered and which is not outdated for it. Returns its
@@ -199,14 +249,34 @@ impl ReservedBatch {
             return too_large(copied_bytes_max());
         }
         let writes = parts.finish().await;
-        if writes != Decision::default() {
-            self.changed.extend(request.footprint.writes().cloned());
-        }
         let decision = request.decision(revision, writes, &Ok(planned.reply));
         if decision.len() > decision_bytes_max() {
             return too_large(decision_bytes_max());
         }
+        self.record(request, &planned.writes, revision);
         Ok(Some(decision))
+    }
+
+    /// Shows the writes of a transaction to the later ones. If the overlay cannot take them, those that touch them are outdated.
+    fn record(&mut self, request: &ClientTxn, writes: &PlannedWrites, revision: Revision) {
+        let keys_max = rare::bound("the keys of an overlay", OVERLAY_KEYS_MAX, 1);
+        let has_overlay = self.view.version >= since::OVERLAYS;
+        let keys = self.keys_mut();
+        if has_overlay
+            && writes.sliced.is_empty()
+            && keys.changed() + writes.changes.len() <= keys_max
+        {
+            keys.add(&writes.changes, revision);
+        } else if writes.count() > 0 {
+            self.changed.extend(request.footprint.writes().cloned());
+        }
+    }
+
+    fn keys_mut(&mut self) -> &mut BatchKeys {
+        let gathered = self.view.gathered.as_mut().and_then(Arc::get_mut);
+        &mut gathered
+            .expect("the shards are gathered, and no evaluation runs")
+            .batch
     }
 
     async fn evaluate(
@@ -216,7 +286,7 @@ impl ReservedBatch {
         header: &Command,
         txn: &Txn,
     ) -> Result<TxnPlan, Stop> {
-        // The earlier revisions of the batch have not changed what this transaction touches.
+        // The overlay has all that the earlier revisions of the batch have changed for this transaction.
         let view = View {
             revision: revision - 1,
             ..self.view.clone()
@@ -229,6 +299,22 @@ impl ReservedBatch {
         let (bounds, leases, slices) = (&self.bounds, &self.leases, Slices::default());
         plan(keys, None, view, bounds, leases, txn, slices).await
     }
+}
+
+/// Returns the ranges that several transactions read at the latest revision, as the waiters of one lock do.
+fn repeated_ranges(txns: &[ClientTxn]) -> Vec<StoredRangeRead> {
+    let mut readers = BTreeMap::<StoredRangeRead, usize>::new();
+    for request in txns {
+        let mut own = BTreeSet::new();
+        visit_reads(&request.txn, &mut |keys, revision, part| {
+            own.extend(range_read(keys, part).filter(|_| revision == 0));
+        });
+        for read in own {
+            *readers.entry(read).or_default() += 1;
+        }
+    }
+    readers.retain(|_, count| *count > 1);
+    readers.into_keys().collect()
 }
 
 #[cfg(test)]

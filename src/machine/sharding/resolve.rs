@@ -152,6 +152,7 @@ impl Reader {
 
     /// Lets the watches of single keys go ahead once the merged events have stalled for so many ticks. To be called at each tick.
     pub fn tick_watches(&self, patience: u32) {
+        self.tick_previous();
         let resolved = self.resolved();
         let mut stall = self.shards.stall.lock();
         let is_stalled = stall.revision == resolved && resolved < self.revision();

@@ -4,8 +4,9 @@
 //! role   1 u8 | shards varint | prepared node varint*      splitting
 //!        2 u8 | order                                      system
 //!        3 u8 | shard varint | shards varint | directive varint
-//!        4 u8 | order                                      system, from cluster version 5 on
+//!        4 u8 | order                                      system, at cluster version 5
 //!        5 u8 | shard varint | map | directive varint | map since varint | seed bytes     after a further split
+//!        6 u8 | order                                      system, from cluster version 6 on
 //! ```
 //!
 //! The state of a machine that is whole has no role in its encoding.
@@ -176,10 +177,7 @@ impl ShardRole {
                 put_varint(out, (*shards).into());
                 put_members(out, prepared);
             }
-            ShardRole::System(order) => {
-                out.push(if order.has_backlogs() { 4 } else { 2 });
-                order.encode(out);
-            }
+            ShardRole::System(order) => order.encode(out),
             ShardRole::Data(own) if own.map.previous().is_none() => {
                 out.push(3);
                 for number in [own.shard.0.into(), own.map.shards().into(), own.directive] {
@@ -204,7 +202,7 @@ impl ShardRole {
                 shards: shard(input)?.0,
                 prepared: members(input)?,
             },
-            kind @ (2 | 4) => ShardRole::System(Box::new(ShardOrder::decode(input, kind == 4)?)),
+            kind @ (2 | 4 | 6) => ShardRole::System(Box::new(ShardOrder::decode(input, kind)?)),
             kind @ (3 | 5) => ShardRole::Data(DataShard::decode(input, kind == 5)?),
             _ => return Err(input.error("an unknown role")),
         })

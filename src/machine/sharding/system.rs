@@ -80,7 +80,7 @@ impl Machine {
             (ShardCommand::Split(_), _) if mirror.is_read_only() => {
                 return Err("a mirror or a fenced cluster cannot be split");
             }
-            (ShardCommand::Allocate { .. }, _) if mirror.is_fenced() => return Err(FENCED),
+            (ShardCommand::Allocate(_), _) if mirror.is_fenced() => return Err(FENCED),
             (ShardCommand::Split(shards), ShardPhase::Whole | ShardPhase::Splitting(_)) => {
                 self.begin_split(shards);
             }
@@ -109,20 +109,15 @@ impl Machine {
                 },
                 _,
             ) => self.count_prepared(shards, node, is_impatient),
-            (
-                ShardCommand::Allocate {
-                    shard,
-                    count,
-                    applied,
-                },
-                ShardPhase::Sharded(shards),
-            ) if exists(shard, shards) => {
-                if (self.state.role.order()).is_some_and(|order| order.is_held(shard)) {
+            (ShardCommand::Allocate(requests), ShardPhase::Sharded(shards))
+                if requests.iter().all(|it| exists(it.shard, shards)) =>
+            {
+                let order = self.state.role.order().expect("the cluster has shards");
+                if !requests.iter().all(|it| order.may_allocate(it.shard)) {
                     return Err(QUEUE_IS_FULL);
                 }
-                let may_hand_over =
-                    (self.state.role.order()).is_some_and(|it| it.is_handing_over());
-                self.change_order(|order| order.allocate(shard, count, applied));
+                let may_hand_over = order.is_handing_over();
+                self.change_order(|order| order.allocate(&requests));
                 if may_hand_over {
                     self.shards.announce_directives();
                 }
@@ -341,6 +336,10 @@ impl Machine {
         if let Some(known) = self.repeated_outcome(&command, session).await? {
             rare::probe("a repeated transaction over several slots was answered from its session");
             self.change_directives(|order| order.decide(revision, Decision::default()));
+            if self.state.version >= since::OVERLAYS && *writes != Decision::default() {
+                // The later transactions of the batch may have read these writes.
+                self.change_directives(ShardOrder::abort);
+            }
             return Ok(Ok(withheld(known, &outcome, command.id)));
         }
         self.change_directives(|order| order.decide(revision, writes.clone()));

@@ -212,13 +212,7 @@ fn a_system_group_without_its_keys_continues_no_earlier_snapshot() {
         }
         for shard in ShardSet::all(SHARDS).iter() {
             assert!(system.snapshot().resume(&install.resume_point().unwrap()));
-            let (count, applied) = (1, 3);
-            let allocate = ShardCommand::Allocate {
-                shard,
-                count,
-                applied,
-            };
-            apply(&mut system, allocate.encode())
+            apply(&mut system, allocation([shard]))
                 .await
                 .unwrap()
                 .unwrap();
@@ -227,18 +221,41 @@ fn a_system_group_without_its_keys_continues_no_earlier_snapshot() {
     });
 }
 
+/// Returns the command by which these shards ask for a revision each, and report the directive of the split.
+fn allocation(shards: impl IntoIterator<Item = ShardId>) -> Bytes {
+    let request = |shard| RevisionRequest {
+        shard,
+        count: 1,
+        applied: 3,
+    };
+    ShardCommand::Allocate(shards.into_iter().map(request).collect()).encode()
+}
+
 /// Has both shards report the directive of the split, which ends it.
 async fn hand_over(system: &mut Machine) {
     for shard in ShardSet::all(SHARDS).iter() {
-        let count = 1;
-        let applied = 3;
-        let allocate = ShardCommand::Allocate {
-            shard,
-            count,
-            applied,
-        };
-        apply(system, allocate.encode()).await.unwrap().unwrap();
+        apply(system, allocation([shard])).await.unwrap().unwrap();
     }
+}
+
+#[test]
+fn shards_share_an_allocation_and_only_writes_mark_them() {
+    block_on(async {
+        let (mut system, _) = split().await;
+        let shards = [ShardId(2), ShardId(1)];
+        let last = revision(apply(&mut system, allocation(shards)).await);
+        let marks = |system: &Machine| {
+            let order = system.state.role.order().unwrap();
+            shards.map(|shard| (order.last(shard), order.written(shard)))
+        };
+        assert_eq!(marks(&system), [(last - 1, last - 1), (last, last)]);
+        let later = revision(apply(&mut system, ShardCommand::Reconcile.encode()).await);
+        assert_eq!(marks(&system), [(later, last - 1), (later, last)]);
+        let decoded = State::decode(system.state.encode()).unwrap();
+        assert_eq!(decoded.role.order(), system.state.role.order());
+        let unknown = allocation([ShardId(1), ShardId(3)]);
+        assert!(apply(&mut system, unknown).await.is_err());
+    });
 }
 
 #[test]

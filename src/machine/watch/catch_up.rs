@@ -133,7 +133,18 @@ impl Reader {
         Ok(kv)
     }
 
-    /// Does the same past the cache.
+    /// Returns true if the cache has a key as it was at a revision.
+    pub(crate) fn has_version(&self, key: &Bytes, at: Revision) -> bool {
+        (self.caches.history.versions.lock()).contains_key(&(at, key.clone()))
+    }
+
+    /// Caches a key as another replica has read it at a revision.
+    pub(crate) fn keep_version(&self, at: Revision, kv: KeyValue) {
+        let kv = mvcc::detach(kv);
+        (self.caches.history.versions.lock()).insert((at, kv.key.clone()), Some(kv));
+    }
+
+    /// Reads a key as it was at a revision, past the cache.
     async fn read_version(
         &self,
         view: &View,

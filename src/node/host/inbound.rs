@@ -43,6 +43,15 @@ impl Node {
             PeerFrame::Relayed(_) => {}
             PeerFrame::Call(call) => inner.sharding.take_call(from, call),
             PeerFrame::Claim(claim) => self.take_claim(from, claim),
+            PeerFrame::Load(report) => {
+                let now_us = inner.node.clock.now_us();
+                inner
+                    .node
+                    .findings
+                    .loads
+                    .lock()
+                    .receive(from, report, now_us);
+            }
             PeerFrame::Notice(shard, notice) => put(shard, InboxMessage::Notice(notice)),
             PeerFrame::Replica(shard, PeerBody::ForwardReply(reply)) => {
                 if let Some(reply) = inner.sharding.take_reply(shard, reply) {

@@ -11,6 +11,7 @@ mod claims;
 mod former;
 mod inbound;
 mod internals;
+mod member_health;
 mod readiness;
 mod start;
 mod stop;

@@ -2,7 +2,7 @@
 //!
 //! A replica that is moving here for balance does not count, since the shard has all its others. Nor does one whose shard stays without
 //! a leader: this node cannot help it, and still serves the others. A replica of the member that this node replaces always counts, and
-//! so does its vote in the system group.
+//! so does its vote in the system group. A replica that ends a fatal zone counts until the node has first been ready.
 
 use std::time::Duration;
 
@@ -31,6 +31,29 @@ impl Node {
             let reason = "this node has not taken over the vote of the member that it replaces";
             self.awaits_vote().then(|| reason.to_owned())
         })
+    }
+
+    /// Returns the reason why another zone must not be stopped yet: a shard waits for a replica in this node's zone, and the node has
+    /// room for it. `None` if there is none.
+    pub fn lacks_zone_replica(&self) -> Option<String> {
+        let members = self.member_health();
+        let ShardId(shard) = self.system().reader.with_order(|order| {
+            let placement = order.placement();
+            let may_come = |shard: &ShardId| {
+                let voters = &placement.shard(*shard).report.membership.voters;
+                // Until the first reports, nothing is known to stand in the way.
+                let is_blocked = || {
+                    !voters.is_subset(&members.active)
+                        || !placement.fits(*shard, self.id(), &members)
+                };
+                !self.knows_loads() || !is_blocked()
+            };
+            let needing = placement.needing_zone_of(self.id(), order.split_revision());
+            needing.into_iter().find(may_come)
+        })??;
+        Some(format!(
+            "shard {shard} needs a replica in the zone of this node, to survive the loss of another zone: see `sicli shard list`"
+        ))
     }
 
     /// Returns true while the system group still counts on the member that this node replaces.

@@ -21,6 +21,7 @@ use crate::{
         },
         replica::{open::Pipeline, recovery::RecoveredShard, resources::NodeResources},
         shard::SYSTEM,
+        sharding::TurnTransport,
     },
 };
 
@@ -58,7 +59,8 @@ impl Node {
                 log.downgrade(),
                 space.status(),
             );
-            let (node, transport) = (Arc::new(node), environment.transport);
+            let node = Arc::new(node);
+            let transport = Arc::new(TurnTransport::new(environment.transport));
             let restored = logs.remove(&SYSTEM).unwrap_or_default();
             let recovered = RecoveredShard::open(&node, SYSTEM, restored, &mut store).await?;
             let mut data = Vec::new();

@@ -165,6 +165,7 @@ impl Dispatch<'_> {
         }
         let step = self.take(request);
         self.conclude(step, waiter, self.group.now_us());
+        self.duties.forwarded(self.group, from);
     }
 
     /// Processes the leader's reply to a forwarded request.

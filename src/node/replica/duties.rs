@@ -15,9 +15,9 @@ use crate::{
     env::task::watch,
     machine::{Caller, LeaseChange, Machine},
     node::{replica::resources::NodeResources, shard::SYSTEM, waiter::Waiter},
-    raft::Notice,
+    raft::{Body, Message, Notice},
     rpc::LeaseRequest,
-    types::{Revision, ShardId},
+    types::{NodeId, Revision, ShardId},
 };
 
 /// The duties of one replica.
@@ -39,9 +39,7 @@ impl Duties {
     ) -> Duties {
         match shard {
             SYSTEM => Duties::System(SystemDuties::new(machine, roster, space, node).into()),
-            _ => {
-                Duties::Data(DataDuties::new(node.system.clone(), machine.reader(), roster).into())
-            }
+            _ => Duties::Data(DataDuties::new(node, machine.reader(), roster).into()),
         }
     }
 
@@ -114,6 +112,20 @@ impl Duties {
         }
     }
 
+    /// Takes note of a message that Raft is about to get.
+    pub fn before_step(&mut self, group: &RaftGroup, message: &Message) {
+        if let (Duties::System(system), Body::ReadIndex { .. }) = (self, &message.body) {
+            system.standby_batches.reads(group, message.from);
+        }
+    }
+
+    /// Takes note of a request that a member has forwarded.
+    pub fn forwarded(&mut self, group: &RaftGroup, from: NodeId) {
+        if let Duties::System(system) = self {
+            system.standby_batches.forwarded(group, from);
+        }
+    }
+
     /// Passes the notice of a peer to Raft.
     pub fn notice(&self, group: &mut RaftGroup, notice: Notice) {
         if let Duties::System(system) = self {
@@ -144,7 +156,7 @@ impl Duties {
     /// Waits for something outside of the replica's inputs that [`Self::before_ready`] acts on. May be cancelled.
     pub async fn awaited(&mut self) {
         match self {
-            Duties::System(system) => system.coordinator.evaluated().await,
+            Duties::System(system) => system.awaited().await,
             Duties::Data(data) => data.sequencer.awaited().await,
         }
     }

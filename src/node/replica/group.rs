@@ -9,7 +9,7 @@ use crate::{
     env::{Clock, Timer},
     machine::since,
     node::{Failure, findings::Findings, shard::SYSTEM, waiter::Waiter},
-    raft::{Body, Message, Notice, NoticeBody, Raft},
+    raft::{Body, Message, Notice, NoticeBody, PeerState, Raft, ReplicaStatus},
     rpc::{LeaderResult, PeerBody},
     types::{Index, LogPosition, NodeId, Term},
 };
@@ -85,6 +85,20 @@ impl RaftGroup {
     /// Returns true if this replica leads.
     pub fn is_leader(&self) -> bool {
         self.raft.leader() == Some(self.outbox.node)
+    }
+
+    /// Returns true if a node is another voter that is up to date, and has no lower priority.
+    pub fn can_lead(&self, status: &ReplicaStatus, id: NodeId) -> bool {
+        let is_ready = status.progress.get(&id).is_some_and(|peer| {
+            let is_near = peer.matched + self.limits.log_entries_kept >= status.commit;
+            peer.active && peer.state == PeerState::Replicate && is_near
+        });
+        is_ready && self.raft.membership().voters.contains(&id) && self.raft.may_yield_to(id)
+    }
+
+    /// Returns true if a node is much slower than the others.
+    pub fn is_slow(&self, id: NodeId) -> bool {
+        self.findings.loads.lock().is_slow(id)
     }
 
     /// Returns true if this term has a leader, and this replica has committed one of its entries.

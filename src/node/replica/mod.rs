@@ -16,8 +16,10 @@
 //! | requests | `dispatch`, `proposer`, `forwards`, `reads` |
 //! | followers | `commit_notice`, `snapshots`, [`snapshot`], `log_truncation`, `followers` |
 //! | faults of this replica | [`repair`] |
-//! | the node's memory, its disk and its stop | `budget`, `slow_disk`, `space`, `step_down` |
+//! | the node's memory, its disk and its stop | `budget`, `slow_disk`, `slow_node`, `space`, `step_down` |
 //! | the `duties` of its group | `system`, `data_shard` |
+
+use std::iter::from_fn;
 
 use self::{
     applied_log::AppliedEntries,
@@ -35,6 +37,7 @@ use self::{
     proposer::Proposer,
     reads::Reads,
     slow_disk::DiskWatch,
+    slow_node::SlowNodeTransfers,
     snapshots::Transfers,
     space::ClusterSpace,
     step_down::StepDown,
@@ -81,6 +84,7 @@ mod repair;
 pub(super) mod resources;
 mod sent_answers;
 mod slow_disk;
+mod slow_node;
 mod slow_writes;
 mod snapshot;
 mod snapshots;
@@ -108,6 +112,7 @@ pub(super) struct Replica {
     consistency: ConsistencyCheck,
     losses: ReportedLosses,
     disk: DiskWatch,
+    slow_node: SlowNodeTransfers,
     space: ClusterSpace,
     step_down: StepDown,
     duties: Duties,
@@ -148,23 +153,14 @@ impl Replica {
             true => 1,
             false => rare::bound("inputs of a turn", DRAIN_MAX, 2),
         };
-        for _ in 0..most {
-            match inputs.completions.try_recv() {
-                Ok(completion) => self.complete(completion),
-                Err(_) => break,
-            }
+        for completion in from_fn(|| inputs.completions.try_recv().ok()).take(most) {
+            self.complete(completion);
         }
-        for _ in 0..most {
-            match inputs.peers.try_recv() {
-                Some(message) => self.receive(message),
-                None => break,
-            }
+        for message in from_fn(|| inputs.peers.try_recv()).take(most) {
+            self.receive(message);
         }
-        for _ in 0..most {
-            match inputs.requests.try_recv() {
-                Ok(request) => self.request(request),
-                Err(_) => break,
-            }
+        for request in from_fn(|| inputs.requests.try_recv().ok()).take(most) {
+            self.request(request);
         }
     }
 
@@ -189,6 +185,7 @@ impl Replica {
         self.budget.tick(group);
         self.step_down.tick(group);
         self.disk.watch(group);
+        self.slow_node.tick(group);
         self.space.tick(group);
         self.damage.tick(group);
         self.duties.tick(group, &mut self.proposer);
@@ -211,7 +208,9 @@ impl Replica {
         match completion {
             StageCompletion::Persisted { ticket } => {
                 self.log.persisted();
-                self.disk.write_ended(group.now_us());
+                let now_us = group.now_us();
+                let took_us = self.disk.write_ended(now_us);
+                group.findings.loads.lock().record_write(now_us, took_us);
                 group.raft.persisted(ticket);
                 self.proposer.write_times.record_stored(group);
             }
@@ -310,6 +309,7 @@ impl Replica {
         }
         log_loss::report_if_implausible(group, &message);
         followers::measure_round_trip(group, board, from, &message);
+        self.duties.before_step(group, &message);
         group.step(message);
         self.proposer.write_times.record_commit(group, from);
         if group.raft.leader() == Some(from) {

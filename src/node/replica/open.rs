@@ -283,6 +283,7 @@ fn assemble(
         consistency: ConsistencyCheck::new(&group, state, doubts),
         losses: ReportedLosses::default(),
         disk: DiskWatch::new(config.limits.election_ticks),
+        slow_node: Default::default(),
         space,
         step_down: StepDown::default(),
         duties,

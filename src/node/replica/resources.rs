@@ -15,7 +15,8 @@ use crate::{
         log_store::writer::WriterJob,
         pace::ScanPace,
         replica::{
-            handle::SystemLink, inbox::InboxBytes, sent_answers::SentAnswers, space::SpaceReports,
+            data_shard::Allocator, handle::SystemLink, inbox::InboxBytes,
+            sent_answers::SentAnswers, space::SpaceReports,
         },
     },
     rng::Rng,
@@ -43,6 +44,8 @@ pub(crate) struct NodeResources {
     pub inbox_bytes: InboxBytes,
     /// The last answers to other nodes.
     pub answers: SentAnswers,
+    /// The requests of its shards for revisions.
+    pub allocator: Arc<Allocator>,
     /// The pace of all snapshots that are sent.
     pub snapshot_pace: ScanPace,
     /// The pace of all verifications.
@@ -82,6 +85,7 @@ impl NodeResources {
             machines: MachineResources::default(),
             inbox_bytes: InboxBytes::default(),
             answers: SentAnswers::default(),
+            allocator: Arc::default(),
             started_us: environment.clock.now_us(),
             starts: AtomicU64::new(0),
             system: SystemLink(watch::Sender::new(None)),

@@ -88,10 +88,11 @@ impl DiskWatch {
         self.began_us = now_us;
     }
 
-    /// Records that the batch is durable.
-    pub(crate) fn write_ended(&mut self, now_us: u64) {
+    /// Records that the batch is durable. Returns the duration of its write in microseconds.
+    pub(crate) fn write_ended(&mut self, now_us: u64) -> u64 {
         self.is_writing = false;
         self.took_us = now_us.saturating_sub(self.began_us);
+        self.took_us
     }
 
     /// Returns true if the disk has not completed a write for an election timeout.

@@ -10,12 +10,16 @@
 //! | `placed_replicas` | the replicas that the placement gives the node |
 //! | `remote` | writes and queries to the shards that the node lacks, and its answers to others |
 //! | `relay` | the way around a broken link |
+//! | `turns` | the frames of all replicas, which leave together |
+//! | `load_reports` | the room, the replicas and the delay of the node, for the placement |
 
 mod data_replicas;
+mod load_reports;
 mod placed_replicas;
 mod relay;
 mod remote;
 mod split;
+mod turns;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -30,15 +34,13 @@ use std::{
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
+pub(super) use self::turns::TurnTransport;
 use self::{
     relay::Relay,
     remote::{Calls, QueryQueue, RemoteWrites},
 };
 use crate::{
-    env::{
-        Transport,
-        task::{Semaphore, Tasks, timeout},
-    },
+    env::task::{Semaphore, Tasks, timeout},
     machine::{ShardCommand, since},
     node::{
         RequestError,
@@ -78,15 +80,17 @@ struct ShardingTasks {
     replicas: BTreeMap<ShardId, ReplicaTasks>,
     /// The tasks that belong to no replica.
     common: Tasks,
+    /// The transport of the node.
+    transport: Arc<TurnTransport>,
     _senders: (Arc<Relay>, Arc<Calls>, Arc<RemoteWrites>),
 }
 
 impl Sharding {
     /// Creates the data shards of a node, without replicas. Its tasks keep it alive until [`Self::stop`].
-    pub(super) fn new(node: Arc<NodeResources>, transport: Arc<dyn Transport>) -> Arc<Sharding> {
+    pub(super) fn new(node: Arc<NodeResources>, transport: Arc<TurnTransport>) -> Arc<Sharding> {
         let (cluster, id) = (node.config.cluster, node.config.node);
         let seed = |label| node.rng.fork(label).next_u64();
-        let relay = Arc::new(Relay::new(id, transport));
+        let relay = Arc::new(Relay::new(id, transport.clone()));
         let calls = Calls::new(&node, relay.clone(), seed("calls"));
         let writes = Arc::new(RemoteWrites::new(
             cluster,
@@ -108,6 +112,7 @@ impl Sharding {
             tasks: Mutex::new(Some(ShardingTasks {
                 replicas: BTreeMap::new(),
                 common: Tasks::default(),
+                transport,
                 _senders: (relay, calls, writes),
             })),
         })
@@ -143,9 +148,14 @@ impl Sharding {
         let system = &replica.reader;
         if self.queries.get().is_none() && system.phase().may_have_shards() {
             let mut tasks = self.tasks.lock();
-            let tasks = &mut tasks.as_mut()?.common;
-            tasks.spawn(self.clone().keep_shards());
-            tasks.spawn(self.clone().answer_queries());
+            let ShardingTasks {
+                common, transport, ..
+            } = tasks.as_mut()?;
+            common.spawn(self.clone().keep_shards());
+            common.spawn(self.clone().answer_queries());
+            common.spawn(transport.clone().run());
+            let node = &self.node;
+            common.spawn((node.allocator.clone()).run(node.system.clone(), node.clock.clone()));
         }
         let is_sharded = system.with_map(|_| ()).is_some();
         if is_sharded {
@@ -161,6 +171,9 @@ impl Sharding {
             replica.other_members(self.id()),
         );
         (self.node.findings.is_cut_off).store(relay.is_cut_off(), Relaxed);
+        if is_sharded && system.cluster_version() >= since::LOAD_REPORTS {
+            self.report_load(relay.direct.as_ref());
+        }
         Some(())
     }
 

@@ -70,7 +70,14 @@ pub(super) async fn startupz() -> &'static str {
 
 pub(super) async fn status(State(app): State<App>) -> impl IntoResponse {
     let version = env!("CARGO_PKG_VERSION");
-    Json(json!({ "version": version, "status": app.gateway.status() }))
+    let status = app.gateway.status();
+    let mut page = json!({ "version": version, "status": status });
+    for (place, replica) in status.shards.iter().enumerate() {
+        if let Some(lag) = app.gateway.lag_of(replica.shard, replica.revision) {
+            page["status"]["shards"][place]["lag_revisions"] = lag.into();
+        }
+    }
+    Json(page)
 }
 
 pub(super) async fn metrics(State(app): State<App>, headers: HeaderMap) -> impl IntoResponse {

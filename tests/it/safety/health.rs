@@ -64,6 +64,9 @@ async fn command_console_and_alerts_agree_in_each_state() {
         "mirror-behind",
         "mirror-stopped",
         "fenced",
+        "zone-at-risk",
+        "member-slow",
+        "move-blocked",
     ];
     assert!(!is_complete || unseen == expected, "{unseen:?}");
 }

@@ -195,8 +195,11 @@ async fn a_shard_continues_from_its_last_replica() {
     assert!(!is_done && text.contains("needs no recovery"), "{text}");
 
     pair.iter().for_each(|id| cluster.kill(*id as usize - 1));
+    // It takes a revision of every shard, and is no write to the lost one.
+    cluster.client_of(at).grant_lease(600, 0).await.unwrap();
     eventually("the plan names the survivor", async || {
         let (is_done, text) = sicli(&cluster, at, &recover);
+        assert!(!text.contains("may be lost"), "{text}");
         !is_done && text.contains(&format!("--from {} --confirm", at + 1))
     })
     .await;

@@ -127,6 +127,18 @@ fn impossible_settings_are_refused_with_the_remedy() {
     assert!(!place.data_dir(0).exists());
 }
 
+/// The sample has the marks of the shards' last writes in its state, and shared allocations in its log.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_starts_on_the_sample_with_shared_allocations() {
+    let cluster = Cluster::start_on_sample("shared-allocations");
+    await_shards(&cluster, 4, 1).await;
+    assert_eq!(all_keys(&mut cluster.client(0), 0).await.len(), 200);
+    let address = cluster.address(0).parse().unwrap();
+    let status = crate::api::client::send(address, "GET /v1/status", &[], b"").await;
+    let status: serde_json::Value = serde_json::from_str(status.text()).unwrap();
+    assert_eq!(status["status"]["shards"][1]["lag_revisions"], 0);
+}
+
 /// The sample has the states of a system group and of its shards, and all kinds of their entries in its log.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_starts_on_the_sample_with_shards() {

@@ -154,6 +154,46 @@ async fn operators_move_replicas_and_change_their_number() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_drain_that_cannot_go_on_ends_with_its_reason() {
+    let mut cluster = Cluster::start_with("shard-blocked", 4, &["--shards", "4"]);
+    await_map(&cluster, 0, |map| has_loads(map, &[3; 4])).await;
+    cluster.kill(2);
+    assert_refused(
+        &cluster,
+        "shard drain 4",
+        "no member that could take it is up",
+    );
+    assert_refused(
+        &cluster,
+        "--timeout 2s shard drain 4",
+        "start the members that are down",
+    );
+    cluster.restart(2);
+    await_map(&cluster, 0, |map| has_loads(map, &[4, 4, 4, 0])).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_move_outlasts_the_timeout_of_its_command() {
+    let arguments = [
+        "--shards",
+        "2",
+        "--limit",
+        "snapshot_bytes_per_second=65536",
+    ];
+    let cluster = Cluster::start_with("shard-slow-move", 4, &arguments);
+    let is_placed = |map: &ShardMap| {
+        map.groups.len() == 3
+            && map.groups[1..]
+                .iter()
+                .all(|it| it.voters.len() == 3 && it.moving_to.is_empty())
+    };
+    let map = await_map(&cluster, 0, is_placed).await;
+    fill(&mut cluster.client(0), 30_000).await;
+    let drain = format!("--timeout 2s shard drain {}", map.groups[1].voters[0]);
+    assert_refused(&cluster, &drain, "is still moving to the members");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_request_for_a_shard_without_a_majority_names_it_and_other_keys_work() {
     let mut cluster = Cluster::start_with("shard-lost", 5, &["--shards", "5"]);
     let map = await_map(&cluster, 0, |map| has_loads(map, &[3; 5])).await;

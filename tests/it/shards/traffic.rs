@@ -6,6 +6,7 @@ use super::{await_map, fill, key, revisions, sicli, watch};
 use crate::{
     api::call::{RawCall, connect},
     robustness::run,
+    safety::eventually,
     support::Cluster,
 };
 
@@ -15,6 +16,38 @@ fn metric(cluster: &Cluster, at: usize, start: &str) -> u64 {
     let samples = text.lines().filter(|line| line.starts_with(start));
     let values = samples.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap());
     values.reduce(|a, b| a + b).expect(start) as u64
+}
+
+/// Returns the number of entries that the system group has committed, as a node knows it.
+async fn system_entries(cluster: &Cluster, at: usize) -> u64 {
+    let address = cluster.address(at).parse().unwrap();
+    let page = crate::api::client::send(address, "GET /v1/status", &[], b"").await;
+    let status: serde_json::Value = serde_json::from_str(page.text()).unwrap();
+    status["status"]["shards"][0]["commit"].as_u64().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_shards_of_a_node_share_their_allocations() {
+    const WRITERS: usize = 64;
+    const PUTS: usize = 20;
+    let cluster = Cluster::start_with("shard-allocations", 1, &["--shards=64"]);
+    super::await_shards(&cluster, 64, 1).await;
+    fill(&mut cluster.client(0), 100).await;
+    let before = system_entries(&cluster, 0).await;
+    let writers = (0..WRITERS).map(|writer| {
+        let mut client = cluster.client(0);
+        async move {
+            for put in 0..PUTS {
+                client
+                    .put(key(writer * PUTS + put), "v".into())
+                    .await
+                    .unwrap();
+            }
+        }
+    });
+    futures_util::future::join_all(writers).await;
+    let entries = system_entries(&cluster, 0).await - before;
+    assert!(entries < (WRITERS * PUTS / 3) as u64, "{entries} entries");
 }
 
 /// Starts seven nodes with two shards. Returns the voters of shard 0, and a node that votes nowhere.
@@ -95,22 +128,20 @@ async fn a_node_receives_only_the_events_that_it_watches() {
     let mut other = RawCall::watch(&connection, create).await;
     let received = || metric(&cluster, idle, "etcd_network_peer_received_bytes");
     let mut client = cluster.client_of(0);
-    let before = received();
     let mut written = Vec::new();
-    for number in 0..100 {
-        let value = vec![number as u8; VALUE_BYTES];
-        written.push(
-            client
-                .put(key(number), value.into())
-                .await
-                .unwrap()
-                .revision,
-        );
-    }
-    client.put("watched".into(), "v".into()).await.unwrap();
-    assert_eq!(other.next::<WatchResponse>().await.unwrap().events.len(), 1);
-    let bytes = received() - before;
-    assert!(bytes < 20 * VALUE_BYTES as u64, "{bytes} bytes");
+    // For an election timeout after the drain, a leader still sends its entries to the replica that it has removed.
+    eventually("the node receives few bytes", async || {
+        let before = received();
+        written.clear();
+        for number in 0..100 {
+            let put = client.put(key(number), vec![number as u8; VALUE_BYTES].into());
+            written.push(put.await.unwrap().revision);
+        }
+        client.put("watched".into(), "v".into()).await.unwrap();
+        assert_eq!(other.next::<WatchResponse>().await.unwrap().events.len(), 1);
+        received() - before < 20 * VALUE_BYTES as u64
+    })
+    .await;
 
     // A later watch still gets the events that the node has left out.
     let mut late = watch(&cluster, idle, written[0] as i64).await;

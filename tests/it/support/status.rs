@@ -7,7 +7,7 @@ use sisyphus::{client::Connections, env::Clock, rpc::proto::etcdserverpb::Status
 use super::{Cluster, PATIENCE, POLL_INTERVAL};
 
 /// The findings that a busy machine causes, and that last for minutes.
-pub const OF_THE_LOAD: [&str; 2] = ["slow-disk", "frequent-elections"];
+pub const OF_THE_LOAD: [&str; 3] = ["slow-disk", "frequent-elections", "member-slow"];
 
 /// Timeout of a status request.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);

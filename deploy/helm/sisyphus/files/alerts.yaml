@@ -82,7 +82,7 @@ groups:
       - alert: SisyphusHealthFinding
         expr: |
           max by (cluster, namespace, job, kind) (
-            sisyphus_health_findings{kind=~"at-risk|no-space|repair|stalled|backup-failed|archive-stopped|overloaded|near-ceiling|above-quota", level="warning"}
+            sisyphus_health_findings{kind=~"at-risk|no-space|repair|stalled|backup-failed|archive-stopped|overloaded|near-ceiling|above-quota|zone-at-risk|member-slow|move-blocked", level="warning"}
           ) > 0
           or (
             max by (cluster, namespace, job, kind) (sisyphus_health_findings{kind="member-silent"}) > 0

@@ -32,6 +32,8 @@ pub struct Execution {
     pub shards: Option<SlotMap>,
     /// True if the parents of the last split may give up the keys from before it.
     pub has_handed_over: bool,
+    /// True if a reservation has no decision.
+    pub has_undecided: bool,
 }
 
 impl Execution {
@@ -53,6 +55,7 @@ impl Execution {
             membership: machine.membership().clone(),
             shards: reader.slot_map(),
             has_handed_over: reader.with_order(|order| order.has_founded_shards()) == Some(true),
+            has_undecided: reader.with_order(|order| order.has_undecided()) == Some(true),
         }
     }
 }

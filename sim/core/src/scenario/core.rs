@@ -111,6 +111,14 @@ impl Judge {
             return Ok(());
         }
         counted(world.backups.await_backup(began_us).await)?;
+        let asked = world.node_ids().into_iter().find(|it| is_in_core(*it));
+        if let ([fault], [slow], Some(asked)) = (
+            &outage.faults[..],
+            &Vec::from_iter(&outage.nodes)[..],
+            asked,
+        ) {
+            self.check_slow_node(*fault, **slow, asked).await?;
+        }
         self.check_warning(outage, &text).await
     }
 

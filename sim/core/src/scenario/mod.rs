@@ -17,6 +17,7 @@ mod beyond;
 mod calls;
 mod core;
 mod finale;
+mod harmless_places;
 mod health;
 mod idle_hours;
 mod liveness;

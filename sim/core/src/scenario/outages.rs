@@ -7,7 +7,7 @@
 //! | the disks of a shard's majority are crowded | it takes no puts, and those nodes get no replica (`scarce_space`) |
 //! | all disks take about an election timeout for a sync | the cluster serves, also after a restart of its leader |
 //! | a clone starts | it exits |
-//! | any other | that of the [core](super::core). The replicas of a dead node are rebuilt, and no other voter is removed |
+//! | any other | that of the [core](super::core). The replicas of a dead node are rebuilt (`harmless_places`), and no other voter is removed |
 //!
 //! Each node's health report must name the dead node or the lost shard (`health`).
 
@@ -101,7 +101,7 @@ impl Judge {
             }
             (FaultKind::Crash { .. }, [dead]) if world.has_core_beside(&[*dead].into()) => {
                 self.try_hasty_removal(*dead, rng).await;
-                self.check_rebuild(*dead).await?;
+                Box::pin(self.check_rebuild(index, *dead, rng)).await?;
                 self.check_core(self.choose_core()).await
             }
             _ => self.check_core(self.choose_core()).await,
@@ -203,7 +203,7 @@ impl Judge {
     }
 
     /// Checks that the replicas of a node that stays dead are rebuilt on the others, if those are enough.
-    async fn check_rebuild(&self, dead: NodeId) -> OracleResult {
+    async fn check_rebuild(&self, fault: usize, dead: NodeId, rng: &mut Rng) -> OracleResult {
         let world = &self.world;
         let mut nodes = world.agreed_roster().membership.voters;
         let is_voter = nodes.remove(&dead);
@@ -222,14 +222,17 @@ impl Judge {
             }
         };
         let had_voted = world.group(SHARD, |group| group.membership.is_voter(dead));
+        let small_disks = self.draw_small_disks(&nodes, rng).await;
         let what = "the time until a rebuild cannot be set";
         self.owe(nodes[0], what, rebuild_after(1)).await?;
         let outage = format!("{dead} is dead");
-        self.begin_outage(&outage).await;
-        sleep(Duration::from_millis(
-            DOWN_TIMEOUTS * world.plan.election_ms(),
-        ))
-        .await;
+        let down_time =
+            Duration::from_millis((SETTLING_TIMEOUTS + DOWN_TIMEOUTS) * world.plan.election_ms());
+        world.tell("outage", || outage.clone());
+        match small_disks {
+            Some(disks) => self.check_small_disks(disks, dead, down_time).await?,
+            None => sleep(down_time).await,
+        }
         self.check_health(&Ailments {
             dead: [dead].into(),
             ..Ailments::default()
@@ -255,7 +258,8 @@ impl Judge {
             world.saw("a standby replaced a dead voter of shard 0");
         }
         self.owe(nodes[0], "the rebuilds cannot be ended", rebuild_after(0))
-            .await
+            .await?;
+        self.check_return_of_zone(fault, dead, nodes[0]).await
     }
 
     /// Waits until the cluster has noticed an outage.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sisyphus::{
     gateway::SHARD,
-    machine::{ShardCommand, ShardPlacement},
+    machine::{RevisionRequest, ShardCommand, ShardPlacement},
     node::{Node, Status},
     types::{NodeId, ShardId},
 };
@@ -15,6 +15,7 @@ use crate::{
     draw::{Stream, draw},
     oracle::OracleResult,
     plan::FaultKind,
+    rare,
     stored_state::store_dir,
 };
 
@@ -31,6 +32,8 @@ struct Distribution {
     /// The nodes that are to store shards.
     storing: BTreeMap<NodeId, NodeShare>,
     placement: ShardPlacement,
+    /// The leader of the system group, if there are so many nodes that it is to lead no data shard.
+    spared: Option<NodeId>,
 }
 
 /// The part of the shards that a node has.
@@ -93,11 +96,11 @@ impl Judge {
             return Ok(());
         };
         // As from a leader that was deposed while its request was on its way. No write follows it.
-        let stray = ShardCommand::Allocate {
+        let stray = ShardCommand::Allocate(vec![RevisionRequest {
             shard: ShardId(1),
             count: 1,
             applied: 0,
-        };
+        }]);
         drop(server.write(SHARD, stray.encode(), u64::MAX).await);
         let is_resolved = |server: Node| {
             server.stale(SHARD).is_ok_and(|system| {
@@ -186,7 +189,11 @@ impl Judge {
             let membership = &replica.roster.membership;
             membership.voters == holders[&replica.shard] && membership.learners.is_empty()
         });
+        let spares = storing.len() >= rare::bound("the nodes that spare a leader", 6, 4);
         agree.then_some(Distribution {
+            spared: world
+                .group(SHARD, |group| group.leader())
+                .filter(|_| spares),
             holders,
             storing,
             placement,
@@ -218,7 +225,12 @@ impl Distribution {
         let is_level = |count: fn(&NodeShare) -> usize| {
             shares().map(count).max() <= shares().map(|it| count(it) + 1).min()
         };
+        let are_leaders_right = match self.spared {
+            Some(node) => self.storing.get(&node).is_none_or(|it| it.leaders == 0),
+            None => zones.len() > 1 || is_level(|it| it.leaders),
+        };
         self.holders.values().all(is_spread)
-            && (zones.len() > 1 || is_level(|it| it.replicas) && is_level(|it| it.leaders))
+            && (zones.len() > 1 || is_level(|it| it.replicas))
+            && are_leaders_right
     }
 }

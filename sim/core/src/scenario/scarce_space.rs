@@ -85,7 +85,7 @@ impl Judge {
     }
 
     /// Returns the replicas that are placed on these nodes.
-    fn replicas_on(&self, nodes: &BTreeSet<NodeId>) -> BTreeSet<(ShardId, NodeId)> {
+    pub(super) fn replicas_on(&self, nodes: &BTreeSet<NodeId>) -> BTreeSet<(ShardId, NodeId)> {
         let placement = self.world.placement();
         let shards = placement.iter().flat_map(|it| it.shards());
         let replicas =

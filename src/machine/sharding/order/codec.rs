@@ -1,9 +1,9 @@
-//! The encoding of the order. The fields in brackets exist from cluster version 5 on.
+//! The encoding of the order. The fields in brackets exist from cluster version 5 on, and those in braces from version 6 on.
 //!
 //! ```text
 //! order      revision varint | shard* | directive* | placement | split varint | seed bytes | [map | stage]
 //! stage      0 u8: complete   1 u8 | shards varint | prepared node varint*   2 u8: handing over
-//! shard      last varint | applied varint | retired varint | [held from varint, or 0]
+//! shard      last varint | applied varint | retired varint | [held from varint, or 0] | {written varint}
 //! directive  revision varint | shards u64 | content
 //! content    0 u8: undecided   1 u8 | command bytes   2 u8 | parts   3 u8 | common state bytes   4 u8 | parts | deletions
 //!            5 u8 | map bytes
@@ -22,8 +22,13 @@ use crate::{
 };
 
 impl ShardOrder {
-    /// Appends the order to `out`.
+    /// Appends the order to `out`, behind the kind of its role.
     pub(in crate::sharding) fn encode(&self, out: &mut Vec<u8>) {
+        out.push(match (self.has_backlogs, self.marks_writes) {
+            (_, true) => 6,
+            (true, false) => 4,
+            (false, false) => 2,
+        });
         put_varint(out, self.revision);
         put_varint(out, self.shards.len() as u64);
         for shard in ShardSet::all(self.shards()).iter() {
@@ -33,6 +38,9 @@ impl ShardOrder {
             }
             if self.has_backlogs {
                 put_varint(out, backlog.held_from.unwrap_or(0));
+            }
+            if self.marks_writes {
+                put_varint(out, self.written(shard));
             }
         }
         put_varint(out, self.queued() as u64);
@@ -50,11 +58,13 @@ impl ShardOrder {
         }
     }
 
-    /// Decodes an order. The kind of its role tells whether it `has_backlogs`.
+    /// Decodes an order. The `kind` of its role tells which fields it has.
     pub(in crate::sharding) fn decode(
         input: &mut Decoder,
-        has_backlogs: bool,
+        kind: u8,
     ) -> Result<ShardOrder, DecodeError> {
+        let has_backlogs = kind >= 4;
+        let marks_writes = kind >= 6;
         let number = |input: &mut Decoder| input.varint("a revision");
         let revision = number(input)?;
         let shards = list(input, |input| {
@@ -63,7 +73,15 @@ impl ShardOrder {
             let retired = number(input)?;
             let held_from = has_backlogs.then(|| number(input)).transpose()?;
             let backlog = Backlog::new(retired, held_from.filter(|it| *it > 0));
-            Ok((ShardMarks { last, applied }, backlog))
+            let written = if marks_writes { number(input)? } else { last };
+            Ok((
+                ShardMarks {
+                    last,
+                    applied,
+                    written,
+                },
+                backlog,
+            ))
         })?;
         if !(2..=SHARDS_MAX as usize).contains(&shards.len()) {
             return Err(input.error("a number of shards that cannot be"));
@@ -101,6 +119,7 @@ impl ShardOrder {
             shards,
             queue,
             has_backlogs,
+            marks_writes,
             placement,
             map,
             split,

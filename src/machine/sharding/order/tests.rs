@@ -23,7 +23,8 @@ fn grant(id: i64) -> Request {
 fn assert_read_back(order: &ShardOrder) {
     let mut encoded = Vec::new();
     order.encode(&mut encoded);
-    let decoded = ShardOrder::decode(&mut Decoder::new(encoded.into()), order.has_backlogs);
+    let kind = encoded.remove(0);
+    let decoded = ShardOrder::decode(&mut Decoder::new(encoded.into()), kind);
     assert!(decoded.as_ref() == Ok(order));
 }
 
@@ -67,10 +68,10 @@ fn leases_and_compactions_beside_a_stalled_shard_take_bounded_memory() {
 
     let next = |order: &ShardOrder| order.directive_after(SHARDS[1], last_shown).unwrap();
     order.confirm(SHARDS[1], last_shown - 1);
-    assert!(order.is_held(SHARDS[1]) && next(&order).1.is_none());
+    assert!(!order.may_allocate(SHARDS[1]) && next(&order).1.is_none());
     order.confirm(SHARDS[1], last_shown);
     let (compaction, body) = next(&order);
-    assert!(!order.is_held(SHARDS[1]) && body.is_some());
+    assert!(order.may_allocate(SHARDS[1]) && body.is_some());
     assert_eq!(order.directive_before(SHARDS[1], compaction), last_shown);
     assert_eq!(order.queued(), 3);
 }

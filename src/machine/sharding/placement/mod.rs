@@ -11,13 +11,16 @@
 //! * New places take effect only on the state for which they were planned. So no place gains a member that is leaving.
 
 mod codec;
+mod commands;
+mod health;
 mod plan;
 #[cfg(test)]
 mod tests;
+mod zones;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use self::plan::MemberHealth;
+pub use self::health::{MemberHealth, MoveObstacle, NodeRoom};
 use super::ShardSet;
 use crate::{
     raft::{Membership, Raft},
@@ -279,13 +282,6 @@ impl ShardPlacement {
     /// Returns the full members that do not vote in the system group.
     pub fn standbys(&self) -> &BTreeSet<NodeId> {
         &self.standbys
-    }
-
-    /// Returns the number of other nodes in a set that have the zone of a node.
-    pub fn neighbours(&self, nodes: &BTreeSet<NodeId>, node: NodeId) -> usize {
-        let zone = |id| self.zone(id).filter(|zone| !zone.is_empty());
-        let is_near = |other: &&NodeId| **other != node && zone(**other) == zone(node);
-        zone(node).map_or(0, |_| nodes.iter().filter(is_near).count())
     }
 
     /// Returns the membership of the system group, in which its standbys count as voters.

@@ -1,16 +1,22 @@
 //! The next change of the places, as a pure function.
 //!
-//! In the order of urgency: each shard gets its number of replicas on nodes that stay, its replicas get different zones, the nodes
-//! get equal numbers of replicas, and equal numbers of leaders. Each move for balance lowers the number of replicas that share a
-//! zone, or else the sum of the squared loads, so the moves end. A node that is merely down keeps its replicas, until it counts as lost. A
-//! node without space keeps them too, and gets no others.
+//! In the order of urgency: each shard gets its number of replicas on nodes that stay, survives the loss of any zone, and has a leader
+//! that is not slow. Those are *repairs*. Then the replicas of a shard get different zones, the nodes get equal numbers of replicas, and
+//! equal numbers of leaders. Each move for balance lowers the number of replicas that share a zone, or else the sum of the squared
+//! loads, so the moves end.
+//!
+//! A node that is merely down keeps its replicas, until it counts as lost. A node gets a replica only if it has room for that and for
+//! all that are on their way to it. A node without space keeps those that it has.
 
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet, VecDeque},
 };
 
-use super::{PlacedShard, PlacementChange, REPLICA_COUNTS, ShardPlace, ShardPlacement};
+use super::{
+    MemberHealth, MoveObstacle, PlacedShard, PlacementChange, REPLICA_COUNTS, ShardPlace,
+    ShardPlacement,
+};
 use crate::{
     env::rare,
     raft::{Aim, Membership},
@@ -20,18 +26,11 @@ use crate::{
 /// The most shards that gain a node at a time, for any reason but balance. For balance it is one.
 const REPAIRS_MAX: usize = 4;
 
-/// The state of the members, as the leader of the system group sees it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct MemberHealth {
-    /// Those that are up.
-    pub active: BTreeSet<NodeId>,
-    /// Those with an alarm for lack of space.
-    pub full: BTreeSet<NodeId>,
-    /// Those that have been down for so long that their replicas are rebuilt.
-    pub lost: BTreeSet<NodeId>,
-    /// True while they copy keys for a split, which waits for all moves. None begins for balance then.
-    pub are_copying: bool,
-}
+/// The number of nodes from which on the leader of the system group leads no data shard. Every write passes through it.
+const SPARING_NODES: usize = 6;
+
+/// The nodes of a shard after a move, or the reason why there can be none.
+type PlannedMove = Result<BTreeSet<NodeId>, MoveObstacle>;
 
 /// The places while they are being planned.
 struct Planner<'a> {
@@ -44,6 +43,10 @@ struct Planner<'a> {
     health: &'a MemberHealth,
     /// The number of places that name each node.
     loads: BTreeMap<NodeId, usize>,
+    /// The members that are to lead nothing.
+    spared: BTreeSet<NodeId>,
+    /// The shards whose repairs cannot begin.
+    obstacles: Vec<(ShardId, MoveObstacle)>,
 }
 
 impl ShardPlacement {
@@ -51,11 +54,19 @@ impl ShardPlacement {
     pub fn plan(&self, health: &MemberHealth) -> Option<PlacementChange> {
         let mut planner = Planner::new(self, health);
         planner.repair();
+        planner.relieve_spared();
         let may_balance = self.is_settled() && !health.are_copying;
         if may_balance && planner.changes().is_none() && planner.balance().is_none() {
             while planner.even_out_leaders().is_some() {}
         }
         planner.changes()
+    }
+
+    /// Returns the shards that need a move which cannot begin, with the reasons.
+    pub fn obstacles(&self, health: &MemberHealth) -> Vec<(ShardId, MoveObstacle)> {
+        let mut planner = Planner::new(self, health);
+        planner.repair();
+        planner.obstacles
     }
 
     /// Returns the members that may keep replicas. Members that are to stay learners store nothing.
@@ -95,83 +106,6 @@ impl ShardPlacement {
         self.shards()
             .find_map(|(id, shard)| waits(shard).then_some(id))
     }
-
-    /// Returns the change by which an operator moves a replica, and pins its shard; `None` if that is done. Errors: the reason why
-    /// it cannot be.
-    pub fn plan_move(
-        &self,
-        shard: ShardId,
-        from: NodeId,
-        to: NodeId,
-    ) -> Result<Option<PlacementChange>, String> {
-        let mut place = self.find(shard)?.place.clone();
-        let id = shard.0;
-        match (place.nodes.remove(&from), place.nodes.insert(to)) {
-            (false, false) if place.is_pinned => return Ok(None),
-            (false, _) => return Err(format!("member {} has no replica of shard {id}", from.0)),
-            (_, false) => return Err(format!("member {} has a replica of shard {id}", to.0)),
-            _ if from == to => return Err("the two members are the same".to_owned()),
-            _ if !self.eligible().contains(&to) || !self.zones.contains_key(&to) => {
-                return Err(format!(
-                    "{} is no member that stores shards: choose a running voter that is not drained",
-                    to.0
-                ));
-            }
-            _ if !self.shard(shard).is_settled() => {
-                return Err(format!("shard {id} is moving: wait for that"));
-            }
-            _ => {}
-        }
-        place.is_pinned = true;
-        if place.leader == from {
-            place.leader = to;
-        }
-        Ok(Some(self.with_place(shard, place)))
-    }
-
-    /// Returns the change that leaves a shard to the balancing again; `None` if it is. Errors: there is no such shard.
-    pub fn plan_unpin(&self, shard: ShardId) -> Result<Option<PlacementChange>, String> {
-        let mut place = self.find(shard)?.place.clone();
-        Ok(std::mem::take(&mut place.is_pinned).then(|| self.with_place(shard, place)))
-    }
-
-    /// Returns the change that drains a member or ends that; `None` if that is done. Errors: the reason why it cannot be.
-    pub fn plan_drain(
-        &self,
-        node: NodeId,
-        is_drained: bool,
-    ) -> Result<Option<PlacementChange>, String> {
-        let others = self.storing_voters().filter(|id| *id != node).count();
-        if !self.membership.contains(node) {
-            return Err(format!("there is no member {}", node.0));
-        }
-        if is_drained && others < self.replicas.into() {
-            return Err(format!(
-                "a shard has {} replicas, and {others} other voters are left for them: add a node first",
-                self.replicas
-            ));
-        }
-        let is_due = self.drained.contains(&node) != is_drained;
-        Ok(is_due.then_some(PlacementChange::Drain(node, is_drained)))
-    }
-
-    fn storing_voters(&self) -> impl Iterator<Item = NodeId> {
-        let voters = self.membership.voters.difference(&self.drained).copied();
-        voters.filter(|id| !self.leaving.contains(id))
-    }
-
-    /// Returns a shard that an operator names. Errors: there is none.
-    pub fn find(&self, shard: ShardId) -> Result<&PlacedShard, String> {
-        let found = self.shards().find(|(id, _)| *id == shard);
-        found.map(|(_, placed)| placed).ok_or_else(|| {
-            let count = self.shards.len();
-            format!("the shards with keys are 1 to {count}, not {}", shard.0)
-        })
-    }
-
-    fn with_place(&self, shard: ShardId, place: ShardPlace) -> PlacementChange {
-        PlacementChange::Place(self.version, vec![(shard, place)])
-    }
 }
 
 impl<'a> Planner<'a> {
@@ -183,6 +117,10 @@ impl<'a> Planner<'a> {
         }
         let mut available = &eligible & &health.active;
         available.retain(|node| placement.zones.contains_key(node) && !health.full.contains(node));
+        let mut spared = health.slow.clone();
+        if eligible.len() >= rare::bound("the nodes that spare a leader", SPARING_NODES, 4) {
+            spared.extend(health.system_leader);
+        }
         Planner {
             placement,
             places,
@@ -190,6 +128,8 @@ impl<'a> Planner<'a> {
             available,
             health,
             loads,
+            spared,
+            obstacles: Vec::new(),
         }
     }
 
@@ -208,11 +148,21 @@ impl<'a> Planner<'a> {
         self.places.iter().filter(|it| it.leader == node).count()
     }
 
+    /// Returns true if a node has room for a shard, beside those that are placed on it.
+    fn fits(&self, at: usize, node: NodeId) -> bool {
+        let places = self.places.iter().enumerate();
+        let placed = places.filter(|(_, it)| it.nodes.contains(&node));
+        self.health
+            .has_room(node, shard_at(at), placed.map(|(at, _)| shard_at(at)))
+    }
+
     /// Gives a shard other nodes, of which there is at least one.
     fn set_nodes(&mut self, at: usize, nodes: BTreeSet<NodeId>) {
         let mut leader = self.places[at].leader;
         if !nodes.contains(&leader) {
-            let least = nodes.iter().min_by_key(|node| self.led(**node));
+            let least = nodes
+                .iter()
+                .min_by_key(|node| (self.spared.contains(node), self.led(**node)));
             leader = *least.expect("a place has nodes");
         }
         for node in &self.places[at].nodes {
@@ -228,7 +178,7 @@ impl<'a> Planner<'a> {
         };
     }
 
-    /// Brings each shard closer to its number of replicas on eligible nodes.
+    /// Brings each shard closer to its number of replicas on eligible nodes, in zones of which it can lose any.
     fn repair(&mut self) {
         let ShardPlacement {
             shards, membership, ..
@@ -251,13 +201,29 @@ impl<'a> Planner<'a> {
                 .min(self.placement.replicas.into());
             let is_enough = kept.len() >= wanted || self.can_only_shrink(at, &kept);
             let alive = &kept - &self.health.lost;
-            // A shard without a majority cannot move, and would keep others from it.
-            let may_move = moving < rare::bound("the shards that gain a node", REPAIRS_MAX, 1)
-                && self.has_majority(&shard.report.membership.voters);
-            if alive.len() < wanted && may_move && self.add(at, &alive).is_some() {
-                moving += 1;
-            } else if is_enough {
+            let repair = if alive.len() < wanted {
+                Some(self.with_further_node(at, &alive))
+            } else {
+                self.with_further_zone(at, wanted)
+            };
+            let has_majority = self.has_majority(&shard.report.membership.voters);
+            let obstacle = match repair {
+                // It cannot move, and would keep others from it.
+                Some(_) if !has_majority => Some(MoveObstacle::NoMajority),
+                Some(Ok(nodes))
+                    if moving < rare::bound("the shards that gain a node", REPAIRS_MAX, 1) =>
+                {
+                    self.set_nodes(at, nodes);
+                    moving += 1;
+                    continue;
+                }
+                repair => repair.and_then(Result::err),
+            };
+            if is_enough {
                 self.trim(at, kept, wanted);
+            }
+            if self.places[at] == shard.place {
+                self.obstacles.extend(obstacle.map(|it| (shard_at(at), it)));
             }
         }
     }
@@ -285,22 +251,61 @@ impl<'a> Planner<'a> {
         (has_room && self.health.active.contains(new)).then_some(*new)
     }
 
-    /// Gives a shard a further node, in the place of one that is not `kept`. It waits for the successor of that one, so that each
+    /// Plans a further node for a shard, in the place of one that is not `kept`. It waits for the successor of that one, so that each
     /// replica is copied once.
-    fn add(&mut self, at: usize, kept: &BTreeSet<NodeId>) -> Option<()> {
-        let mut nodes = self.places[at].nodes.clone();
+    fn with_further_node(&self, at: usize, kept: &BTreeSet<NodeId>) -> PlannedMove {
+        let nodes = &self.places[at].nodes;
         let departing = nodes.difference(kept).copied();
         let old = departing.min_by_key(|id| self.health.active.contains(id));
         let successor = old.and_then(|old| self.successor(old));
         let successor = successor.filter(|id| !nodes.contains(id));
-        let candidates = self.available.difference(&nodes).copied();
-        let candidates = candidates.filter(|id| successor.is_none_or(|it| it == *id));
-        let new =
-            candidates.min_by_key(|id| (self.placement.neighbours(kept, *id), self.load(*id)))?;
+        self.replace(at, old, kept, |id| successor.is_none_or(|it| it == id))
+    }
+
+    /// Plans a move out of a zone that is fatal for a shard; `None` if it has none, or other changes come first.
+    fn with_further_zone(&self, at: usize, wanted: usize) -> Option<PlannedMove> {
+        let place = &self.places[at];
+        let is_ready = self.placement.shards[at].is_settled()
+            && !place.is_pinned
+            && place.nodes.len() == wanted
+            && place.nodes.is_subset(&self.eligible)
+            && place.nodes.is_subset(&self.health.active);
+        let crowded = self.placement.crowded(&place.nodes, &self.eligible);
+        let crowded = crowded.into_iter().filter(|_| is_ready);
+        let old = crowded.max_by_key(|id| (self.load(*id), *id != place.leader))?;
+        let kept = &place.nodes - &BTreeSet::from([old]);
+        let is_safe = |id| self.placement.is_safe_beside(&place.nodes, id);
+        Some(self.replace(at, Some(old), &kept, is_safe))
+    }
+
+    /// Plans to give a shard the best of the `suitable` nodes beside those that are `kept`, in the place of an `old` one.
+    fn replace(
+        &self,
+        at: usize,
+        old: Option<NodeId>,
+        kept: &BTreeSet<NodeId>,
+        suitable: impl Fn(NodeId) -> bool,
+    ) -> PlannedMove {
+        let mut nodes = self.places[at].nodes.clone();
+        let mut candidates = &(&self.eligible & &self.health.active) - &nodes;
+        candidates.retain(|id| suitable(*id) && self.placement.zone(*id).is_some());
+        if candidates.is_empty() {
+            return Err(MoveObstacle::NoMember);
+        }
+        candidates.retain(|id| self.available.contains(id) && self.fits(at, *id));
+        let cost = |id: &NodeId| {
+            let is_slow = self.health.slow.contains(id);
+            (
+                self.placement.neighbours(kept, *id),
+                is_slow,
+                self.load(*id),
+            )
+        };
+        let lack = MoveObstacle::NoRoom(self.health.needed_bytes(shard_at(at)));
+        let new = candidates.into_iter().min_by_key(cost).ok_or(lack)?;
         nodes.retain(|id| Some(*id) != old);
         nodes.insert(new);
-        self.set_nodes(at, nodes);
-        Some(())
+        Ok(nodes)
     }
 
     /// Reduces a shard to so many of the `kept` nodes, if a majority of those is up.
@@ -340,7 +345,7 @@ impl<'a> Planner<'a> {
                 };
                 for to in self.available.difference(&place.nodes).copied() {
                     let gain = (cost(from).0 - cost(to).0, cost(from).1 - cost(to).1);
-                    if gain > (0, 1) {
+                    if gain > (0, 1) && !self.health.slow.contains(&to) && self.fits(at, to) {
                         moves.push((Reverse(gain), from == place.leader, at, from, to));
                     }
                 }
@@ -350,6 +355,20 @@ impl<'a> Planner<'a> {
         let nodes = &self.places[at].nodes ^ &BTreeSet::from([from, to]);
         self.set_nodes(at, nodes);
         Some(())
+    }
+
+    /// Gives each shard that a spared node is to lead another leader, if it has one that is up. Only a slow node gives way to the
+    /// leader of the system group.
+    fn relieve_spared(&mut self) {
+        let rank = |id: &NodeId| (self.health.slow.contains(id), self.spared.contains(id));
+        for at in 0..self.places.len() {
+            let ShardPlace { nodes, leader, .. } = &self.places[at];
+            let better = nodes.intersection(&self.health.active);
+            let better = better.filter(|id| rank(id) < rank(leader));
+            if let Some(next) = better.min_by_key(|id| (rank(id), self.led(**id))) {
+                self.places[at].leader = *next;
+            }
+        }
     }
 
     /// Takes a leadership from one node and gives one to a node with at least two fewer, along a chain of shards.
@@ -373,11 +392,20 @@ impl<'a> Planner<'a> {
             }
             let places = self.places.iter().enumerate();
             for (at, place) in places.filter(|(_, place)| place.leader == node) {
-                for next in place.nodes.iter().filter(|next| seen.insert(**next)) {
+                for next in place
+                    .nodes
+                    .difference(&self.spared)
+                    .filter(|next| seen.insert(**next))
+                {
                     queue.push_back((*next, [&chain[..], &[(at, *next)]].concat()));
                 }
             }
         }
         None
     }
+}
+
+/// Returns the shard with a place in the list of all.
+fn shard_at(at: usize) -> ShardId {
+    ShardId(at as u32 + 1)
 }

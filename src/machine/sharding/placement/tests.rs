@@ -173,6 +173,98 @@ fn the_replicas_of_a_lost_node_are_rebuilt_on_nodes_with_room() {
     assert!(placement.shards.iter().all(|it| it.place.nodes.len() == 3));
 }
 
+/// Gives each shard this size, and each node but the first that much room.
+fn with_rooms(
+    mut health: MemberHealth,
+    placement: &ShardPlacement,
+    size: u64,
+    room: u64,
+) -> MemberHealth {
+    health.sizes = placement.shards().map(|(shard, _)| (shard, size)).collect();
+    for node in health.active.iter().copied() {
+        let stored = placement.shards().filter(|(_, it)| it.has_voter(node));
+        let stored = stored.map(|(shard, _)| shard).collect();
+        health.rooms.insert(
+            node,
+            NodeRoom {
+                bytes: room,
+                stored,
+            },
+        );
+    }
+    health
+}
+
+#[test]
+fn a_rebuild_needs_room_beside_the_moves_on_their_way() {
+    for (room, moves) in [(125, 0), (126, 3), (250, 3), (251, 6)] {
+        let mut placement = split(8, &[""; 4]);
+        settle(&mut placement);
+        let mut health = with_rooms(up(2..=4), &placement, 100, room);
+        health.lost = ids([1]);
+        assert_eq!(settle_with(&mut placement, &health), moves, "{room} bytes");
+        let obstacles = placement.obstacles(&health);
+        assert_eq!(obstacles.len(), 6 - moves);
+        assert!(
+            obstacles
+                .iter()
+                .all(|(_, it)| *it == MoveObstacle::NoRoom(125))
+        );
+    }
+}
+
+#[test]
+fn a_new_node_takes_no_more_than_fits() {
+    let mut placement = split(8, &[""; 3]);
+    join(&mut placement, "");
+    let health = with_rooms(up(1..=4), &placement, 100, 300);
+    assert_eq!(settle_with(&mut placement, &health), 2);
+    assert_eq!(placement.obstacles(&health), [], "balance is no need");
+}
+
+#[test]
+fn a_zone_that_returns_gets_its_replicas_as_repairs() {
+    let mut placement = split(12, &["a", "a", "b", "b", "c"]);
+    settle(&mut placement);
+    let mut health = up(3..=5);
+    health.lost = ids(1..=2);
+    settle_with(&mut placement, &health);
+    assert_eq!(placement.needing_zone_of(NodeId(1), 0).len(), 12);
+    assert_eq!(placement.needing_zone_of(NodeId(5), 0), []);
+    let Some(PlacementChange::Place(_, places)) = placement.plan(&up(1..=5)) else {
+        panic!("no replica moves");
+    };
+    assert_eq!(places.len(), 4, "balance moves one at a time");
+    settle(&mut placement);
+    assert_eq!(placement.needing_zone_of(NodeId(1), 0), []);
+}
+
+#[test]
+fn a_zone_is_fatal_only_if_other_members_could_avoid_that() {
+    let crowded = |zones: &[&str], voters: u64| {
+        let placement = split(2, zones);
+        placement.crowded(&ids(1..=voters), &placement.eligible())
+    };
+    assert_eq!(crowded(&["a", "a", "b", "c"], 3), ids(1..=2));
+    assert_eq!(crowded(&["a", "a", "b", ""], 3), ids(1..=2));
+    assert_eq!(crowded(&["a", "a", "b", "b"], 3), ids([]));
+    assert_eq!(crowded(&["a", "a", "b", "b", "c", "d"], 5), ids([]));
+    assert_eq!(crowded(&["a", "a", "a", "b", "c", "c"], 5), ids(1..=3));
+}
+
+#[test]
+fn a_slow_node_leads_nothing_nor_does_the_system_leader_of_six() {
+    for (nodes, spares_leader) in [(5, false), (6, true)] {
+        let mut placement = split(15, &vec![""; nodes]);
+        settle(&mut placement);
+        let mut health = up(1..=nodes as u64);
+        (health.slow, health.system_leader) = (ids([2]), Some(NodeId(1)));
+        assert_eq!(settle_with(&mut placement, &health), 0);
+        let led = loads(&placement).1;
+        assert_eq!((led[0] == 0, led[1]), (spares_leader, 0), "{led:?}");
+    }
+}
+
 #[test]
 fn a_shard_without_a_majority_or_a_spare_node_keeps_a_lost_one() {
     for (nodes, lost) in [(3, 1..=1), (5, 1..=3)] {

@@ -116,17 +116,18 @@ impl QueryResources {
             } => (need, bytes_max, read),
             ShardQuery::Events(after) => {
                 let span = [after, Revision::MAX];
-                return Ok(events(replica, span, &EventFilter::all(), patience).await);
+                return events((shard, replica), span, &EventFilter::all(), false, patience).await;
             }
             ShardQuery::WatchedEvents {
                 span,
                 filter_id,
                 filter,
+                wants_previous,
             } => {
-                return Ok(match self.filter(filter_id, filter) {
-                    Some(filter) => events(replica, span, &filter, patience).await,
-                    None => Some(ShardAnswer::UnknownFilter),
-                });
+                let Some(filter) = self.filter(filter_id, filter) else {
+                    return Ok(Some(ShardAnswer::UnknownFilter));
+                };
+                return events((shard, replica), span, &filter, wants_previous, patience).await;
             }
             ShardQuery::Leader | ShardQuery::Replica(_) | ShardQuery::Trace { .. } => {
                 return Ok(None);
@@ -258,16 +259,24 @@ impl QueryResources {
 
 /// Returns the events between two revisions, as soon as the replica is beyond the first.
 async fn events(
-    replica: &Reader,
+    (shard, replica): (ShardId, &Reader),
     [after, through]: [Revision; 2],
     filter: &EventFilter,
+    wants_previous: bool,
     patience: Duration,
-) -> Option<ShardAnswer> {
+) -> Result<Option<ShardAnswer>, MachineError> {
     let reached = replica.steady_at(after.saturating_add(1));
-    let through = through.clamp(after, timeout(patience, reached).await.ok()??.revision);
+    let Ok(Some(view)) = timeout(patience, reached).await else {
+        return Ok(None);
+    };
+    let through = through.clamp(after, view.revision);
     let bytes_max = rare::bound("the size of remote events", PAGE_BYTES_MAX as usize, 1);
     let (span, events) = replica.recent.after([after, through], filter, bytes_max);
-    Some(ShardAnswer::Events(span, events))
+    let wanted = if wants_previous { &events[..] } else { &[] };
+    // The asker fetches those that are missing.
+    let previous = timeout(patience, replica.previous_values(shard, wanted, bytes_max)).await;
+    let previous = previous.unwrap_or(Ok(Vec::new()))?;
+    Ok(Some(ShardAnswer::Events(span, events, previous)))
 }
 
 /// Returns the number of shards in the map of a replica; 0 unless the cluster was split further.

@@ -42,8 +42,10 @@ impl ShardCall {
                 span: [after, through],
                 filter_id,
                 filter,
+                wants_previous,
             }) => {
-                put_numbers(out, [11, *after, *through, *filter_id]);
+                let kind = if *wants_previous { 16 } else { 11 };
+                put_numbers(out, [kind, *after, *through, *filter_id]);
                 put_optional(out, filter, |out, filter| filter.encode(out));
             }
             CallBody::Answer(ShardAnswer::UnknownFilter) => out.push(12),
@@ -72,9 +74,16 @@ impl ShardCall {
                     put_optional(out, value, |out, value| put_bytes(out, value));
                 });
             }
-            CallBody::Answer(ShardAnswer::Events([after, through], revisions)) => {
-                put_numbers(out, [6, *after, *through]);
+            CallBody::Answer(ShardAnswer::Events([after, through], revisions, previous)) => {
+                let kind = if previous.is_empty() { 6 } else { 17 };
+                put_numbers(out, [kind, *after, *through]);
                 put_list(out, revisions, put_events);
+                if !previous.is_empty() {
+                    put_list(out, previous, |out, (at, kv)| {
+                        put_varint(out, *at);
+                        put_kv(out, kv);
+                    });
+                }
             }
             CallBody::Answer(ShardAnswer::Leader(it)) => {
                 put_numbers(out, [7, it.term, it.applied, it.revision, it.bytes]);
@@ -114,9 +123,14 @@ impl ShardCall {
                     Ok((key, seq, optional(input, |input| input.bytes("a value"))?))
                 })?,
             })),
-            6 => {
+            kind @ (6 | 17) => {
                 let span = [number(input)?, number(input)?];
-                CallBody::Answer(ShardAnswer::Events(span, list(input, events)?))
+                let revisions = list(input, events)?;
+                let previous = match kind {
+                    17 => list(input, |input| Ok((number(input)?, kv(input)?)))?,
+                    _ => Vec::new(),
+                };
+                CallBody::Answer(ShardAnswer::Events(span, revisions, previous))
             }
             7 => CallBody::Answer(ShardAnswer::Leader(ShardLeader {
                 term: number(input)?,
@@ -125,10 +139,11 @@ impl ShardCall {
                 bytes: number(input)?,
             })),
             8 => CallBody::Answer(ShardAnswer::IsLost(flag(input)?)),
-            11 => CallBody::Query(ShardQuery::WatchedEvents {
+            kind @ (11 | 16) => CallBody::Query(ShardQuery::WatchedEvents {
                 span: [number(input)?, number(input)?],
                 filter_id: number(input)?,
                 filter: optional(input, EventFilter::decode)?,
+                wants_previous: kind == 16,
             }),
             12 => CallBody::Answer(ShardAnswer::UnknownFilter),
             13 => CallBody::Query(ShardQuery::Replica(NodeId(number(input)?))),
@@ -280,7 +295,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_refused_or_begin_with_the_encoding_of_a_call(kind in 0..16_u8, rest in vec(0..5_u8, 0..24)) {
+        fn any_bytes_are_refused_or_begin_with_the_encoding_of_a_call(kind in 0..17_u8, rest in vec(0..5_u8, 0..24)) {
             let data = Bytes::from([&[1, 7, kind], &rest[..]].concat());
             if let Ok(call) = ShardCall::decode(&mut Decoder::new(data.clone())) {
                 let mut encoded = Vec::new();

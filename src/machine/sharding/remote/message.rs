@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::{
-    CommandTag, KeyRange,
+    CommandTag, KeyRange, KeyValue,
     lsm::{Seq, ValuePart},
     raft::Membership,
     types::{Index, LogPosition, NodeId, Revision, ShardId, Term},
@@ -12,6 +12,9 @@ use crate::{
 
 /// A stored key with the number and the value of a version; no value for a tombstone, or for a key that does not exist.
 pub type StoredVersion = (Bytes, Seq, Option<Bytes>);
+
+/// The revision before an event, and the key of the event as it was then.
+pub type PreviousValue = (Revision, KeyValue);
 
 /// A query or its answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,6 +60,8 @@ pub enum ShardQuery {
         filter_id: u64,
         /// The filter; `None` if the replica is taken to know it.
         filter: Option<EventFilter>,
+        /// True to get the previous values too; from the cluster version [`PREVIOUS_VALUES`](crate::since::PREVIOUS_VALUES) on.
+        wants_previous: bool,
     },
     /// Asks the leader for its state.
     Leader,
@@ -102,8 +107,9 @@ pub struct StoredBounds {
 pub enum ShardAnswer {
     /// To a read.
     Read(EnginePage),
-    /// All events after the first revision, up to the second. Earlier ones are no longer in memory.
-    Events([Revision; 2], Vec<RevisionEvents>),
+    /// All events after the first revision, up to the second. Earlier ones are no longer in memory. If they were asked for, the
+    /// previous values of the first events follow.
+    Events([Revision; 2], Vec<RevisionEvents>, Vec<PreviousValue>),
     /// The replica does not know the filter of those events.
     UnknownFilter,
     /// From the leader.

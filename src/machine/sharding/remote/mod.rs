@@ -20,6 +20,7 @@ mod replicas;
 
 pub use answer::QueryResources;
 pub(crate) use engine::{RemoteRange, RemoteShard, RemoteVersions};
+pub(super) use message::PreviousValue;
 pub use message::{CallBody, ReplicaState, ShardAnswer, ShardCall, ShardLeader, ShardQuery};
 #[cfg(test)]
 pub(super) use message::{EnginePage, EngineRead};

@@ -4,7 +4,7 @@ use crate::{
     env::rare,
     machine::Reader,
     node::replica::{backoff::Backoff, group::RaftGroup},
-    raft::{PRIORITY_MAX, PeerState, ReplicaStatus},
+    raft::PRIORITY_MAX,
     types::NodeId,
 };
 
@@ -64,7 +64,7 @@ impl Balancing {
         };
     }
 
-    /// Hands the shard to `preferred`, if an attempt is due and that node can lead.
+    /// Hands the shard to `preferred`, if an attempt is due, and that node can lead and is not slow.
     pub fn hand_over(&mut self, group: &mut RaftGroup, preferred: NodeId) {
         if self.receiver.replace(preferred) != Some(preferred) {
             self.pause = Backoff::default();
@@ -75,18 +75,9 @@ impl Balancing {
             return;
         }
         self.ticks = 0;
-        if can_lead(group, &group.raft.status(), preferred) {
+        if group.can_lead(&group.raft.status(), preferred) && !group.is_slow(preferred) {
             self.pause.grow();
             let _ = group.raft.transfer_leadership(Some(preferred));
         }
     }
-}
-
-/// Returns true if a node is another voter that is up to date, and has no lower priority.
-pub(super) fn can_lead(group: &RaftGroup, status: &ReplicaStatus, id: NodeId) -> bool {
-    let is_ready = status.progress.get(&id).is_some_and(|peer| {
-        let is_near = peer.matched + group.limits.log_entries_kept >= status.commit;
-        peer.active && peer.state == PeerState::Replicate && is_near
-    });
-    is_ready && group.raft.membership().voters.contains(&id) && group.raft.may_yield_to(id)
 }

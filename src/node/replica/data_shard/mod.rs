@@ -1,9 +1,10 @@
-//! The duties of a data shard's leader: it gets revisions for its requests (`sequencer`), brings its members to its place
+//! The duties of a data shard's leader: it gets revisions for its requests (`sequencer`, `allocator`), brings its members to its place
 //! (`members`), reports its progress to the system group, and hands over to the leader that the place names (`leadership`).
 //!
 //! All of this goes through the replica of the system group on the same node, and acts on its applied state. So a leader whose node
 //! is cut off from the system group, or does not apply its entries, hands the shard to another voter (`system_watch`).
 
+mod allocator;
 mod leadership;
 mod members;
 mod order_check;
@@ -14,8 +15,9 @@ use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use bytes::Bytes;
 
+pub(crate) use self::allocator::Allocator;
 use self::{
-    leadership::{Balancing, FirstElection, can_lead},
+    leadership::{Balancing, FirstElection},
     sequencer::Sequencer,
     system_watch::{SystemSigns, SystemWatch},
 };
@@ -24,6 +26,7 @@ use super::{
     handle::{Shard, SystemLink},
     inputs::LocalRequest,
     proposer::{Proposer, RequestStep},
+    resources::NodeResources,
 };
 use crate::{
     cluster::Roster,
@@ -63,14 +66,14 @@ pub(super) struct DataDuties {
 
 /// Returns the request that commits a command in the system group, and the receiver of its result.
 fn system_request(
-    group: &RaftGroup,
     command: &ShardCommand,
+    arrived_us: u64,
 ) -> (LocalRequest, oneshot::Receiver<LeaderResult>) {
     let (waiter, result) = oneshot::channel();
     let request = LocalRequest::Leader {
         request: LeaderRequest::Write(command.encode()),
         waiter,
-        arrived_us: group.now_us(),
+        arrived_us,
         expires_us: u64::MAX,
     };
     (request, result)
@@ -78,10 +81,11 @@ fn system_request(
 
 impl DataDuties {
     /// Creates the duties of a replica that starts.
-    pub fn new(link: SystemLink, reader: Reader, roster: watch::Receiver<Roster>) -> Self {
+    pub fn new(node: &NodeResources, reader: Reader, roster: watch::Receiver<Roster>) -> Self {
+        let link = node.system.clone();
         let system = link.get();
         DataDuties {
-            sequencer: Sequencer::new(system.clone(), reader.clone()),
+            sequencer: Sequencer::new(system.clone(), node.allocator.clone(), reader.clone()),
             link,
             system,
             reader,
@@ -192,7 +196,7 @@ impl DataDuties {
             .chain(place.nodes.iter().copied());
         if !place.nodes.contains(&own)
             && self.yielded != status.term
-            && let Some(to) = successors.find(|id| can_lead(group, &status, *id))
+            && let Some(to) = successors.find(|id| group.can_lead(&status, *id))
         {
             self.yielded = status.term;
             let _ = group.raft.transfer_leadership(Some(to));
@@ -247,7 +251,7 @@ impl DataDuties {
         }) == Some(true)
         {
             let command = ShardCommand::Report(shard, report);
-            let (request, result) = system_request(group, &command);
+            let (request, result) = system_request(&command, group.now_us());
             if self.system.requests.try_send(request).is_ok() {
                 self.report = Some((result, least_patience_ticks(group)));
             }

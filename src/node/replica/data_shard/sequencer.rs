@@ -19,13 +19,16 @@ use std::{
 
 use bytes::Bytes;
 
-use super::{is_of_epoch, order_check::OrderCheck, system_request};
+use super::{Allocator, is_of_epoch, order_check::OrderCheck};
 use crate::{
     env::{
         rare,
         task::{Elapsed, select, timeout, watch},
     },
-    machine::{OrderedBody, Reader, ShardCommand, ShardOrder, revisions_of_command, session_index},
+    machine::{
+        OrderedBody, Reader, RevisionRequest, ShardCommand, ShardOrder, revisions_of_command,
+        session_index,
+    },
     node::{
         replica::{
             group::RaftGroup,
@@ -34,7 +37,6 @@ use crate::{
         },
         waiter::Waiter,
     },
-    rpc::LeaderResult,
     types::{Index, Revision, ShardId, Term},
 };
 
@@ -47,6 +49,7 @@ const LAG_FACTOR: u64 = 8;
 /// The requests of a data shard between their arrival and their proposal.
 pub(in crate::replica) struct Sequencer {
     system: Arc<Shard>,
+    allocator: Arc<Allocator>,
     directives: watch::Receiver<()>,
     /// Reads the applied state of the shard.
     reader: Reader,
@@ -92,10 +95,11 @@ struct Allocation {
 
 impl Sequencer {
     /// Creates the sequencer of a replica that starts.
-    pub fn new(system: Arc<Shard>, reader: Reader) -> Self {
+    pub fn new(system: Arc<Shard>, allocator: Arc<Allocator>, reader: Reader) -> Self {
         Sequencer {
             directives: system.reader.directives(),
             system,
+            allocator,
             reader,
             term: None,
             proposed: None,
@@ -221,24 +225,20 @@ impl Sequencer {
         });
         let (taken, count) = (1..).zip(sums).last().expect("a request has arrived");
         let writes = self.arrived.drain(..taken).collect();
-        let command = ShardCommand::Allocate {
+        let request = RevisionRequest {
             shard: group.outbox.shard,
             count,
             applied: self.reader.revision(),
         };
-        let (system, (request, result)) = (self.system.clone(), system_request(group, &command));
+        let (system, allocator) = (self.system.clone(), self.allocator.clone());
         let above = system.reader.with_order(ShardOrder::revision).unwrap_or(0);
         let answered_us = Arc::new(OnceLock::new());
         let (clock, answer) = (group.clock.clone(), answered_us.clone());
         let committed = async move {
-            system.requests.send(request).await.ok()?;
-            let Ok(LeaderResult::Applied { at, outcome }) = result.await else {
-                return None;
-            };
+            let (index, last) = allocator.allocate(&system, request, &clock).await?;
             answer.get_or_init(|| clock.now_us());
             // From there on this node knows the directives before the allocation.
-            let last = outcome.ok()?.revision;
-            (system.reader.reached(last).await).then_some((at.index, last))
+            (system.reader.reached(last).await).then_some((index, last))
         };
         let patience = Duration::from_millis(group.limits.tick_ms) * patience_ticks;
         self.allocation = Some(Allocation {

@@ -170,7 +170,7 @@ impl Admin {
             .departures
             .delays(group, proposer, removed, &view.active)
         {
-            return RequestStep::Busy(reason);
+            return RequestStep::Settled(LeaderResult::NotDone(reason));
         }
         let taken = match planned {
             Ok(plan) => propose_plan(group, proposer, plan),

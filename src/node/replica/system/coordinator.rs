@@ -1,8 +1,8 @@
 //! Transactions over several slots, on the leader of the system group.
 //!
 //! One batch at a time is reserved, evaluated on this node's replicas of the data shards, and decided. The shards that it may
-//! write wait meanwhile. A transaction that is not decided has had no effect, so its caller is told to send it again, or it waits for the
-//! next batch if an earlier one has changed its keys.
+//! write wait meanwhile. A transaction that is not decided has had no effect, so its caller is told to send it again. It waits for the
+//! next batch if it touches changes of this one that are too large for the overlay.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -24,8 +24,7 @@ use crate::{
         },
     },
     machine::{
-        ClientTxn, MachineError, Reader, ReservedBatch, ShardCommand, ShardOrder, ShardSet,
-        SlotMap, TxnBatch,
+        ClientTxn, MachineError, Reader, ReservedBatch, ShardCommand, ShardOrder, ShardSet, SlotMap,
     },
     node::{
         replica::{
@@ -42,6 +41,10 @@ use crate::{
 
 /// The most transactions that wait for a batch.
 const WAITING_MAX: usize = 4_096;
+
+/// The most transactions of a batch, and the number of their keys and ranges from which on it takes no further ones.
+const BATCH_TXNS_MAX: usize = 128;
+const BATCH_RANGES_MAX: usize = 2_048;
 
 /// The size of the commands and of the decisions from which on a batch takes no further ones, in bytes.
 const BATCH_BYTES: usize = 1 << 20;
@@ -206,32 +209,28 @@ impl Coordinator {
         self.stuck.clear();
     }
 
-    /// Takes the first waiting transactions that can share a batch.
+    /// Takes the first waiting transactions.
     fn next_batch(&mut self, group: &RaftGroup, map: &SlotMap) -> (Vec<ClientTxn>, Vec<Waiter>) {
-        let (mut batch, mut bytes) = (TxnBatch::default(), 0);
-        let (mut taken, mut passed) = ((Vec::new(), Vec::new()), Vec::new());
-        while !batch.is_full()
+        let (mut txns, mut waiters) = (Vec::new(), Vec::new());
+        let (mut ranges, mut bytes) = (0, 0);
+        while txns.len() < rare::bound("transactions of a batch", BATCH_TXNS_MAX, 1)
+            && ranges < rare::bound("ranges of a batch", BATCH_RANGES_MAX, 1)
             && bytes < BATCH_BYTES
             && let Some((txn, waiter)) = self.waiting.pop_front()
         {
-            let stuck = self.unavailable_shard(&txn, map);
-            if stuck.is_none() && !waiter.is_gone() && !batch.add(&txn.footprint) {
-                passed.push((txn, waiter));
-                continue;
-            }
             self.waiting_bytes -= txn.memory_bytes();
-            match stuck {
+            match self.unavailable_shard(&txn, map) {
                 Some(shard) => group.refuse(waiter, Reason::ShardUnavailable(shard)),
                 None if waiter.is_gone() => {}
                 None => {
+                    ranges += txn.footprint.ranges();
                     bytes += txn.bytes;
-                    taken.0.push(txn);
-                    taken.1.push(waiter);
+                    txns.push(txn);
+                    waiters.push(waiter);
                 }
             }
         }
-        (passed.into_iter().rev()).for_each(|request| self.waiting.push_front(request));
-        taken
+        (txns, waiters)
     }
 
     /// Returns a shard for which a transaction would wait, or whose full backlog would get its whole batch refused.
@@ -332,7 +331,11 @@ impl Coordinator {
                         proposer.pending.insert(at, waiter);
                         self.unchecked = Some(at.index);
                     }
-                    _ => group.refuse(waiter, "the leader is busy"),
+                    _ => {
+                        // The later decisions may rest on this one.
+                        verdicts = Vec::new().into_iter();
+                        group.refuse(waiter, "the leader is busy");
+                    }
                 },
                 Some(TxnDecision::Deferred(txn)) => {
                     self.waiting_bytes += txn.memory_bytes();
@@ -372,13 +375,14 @@ impl BatchDecisions {
             return stuck.map_or(aborted, |shard| self.give_up(&batch, shard));
         }
         let remote = touched.iter().filter(|it| reader.is_remote(*it)).collect();
-        if let Err(shard) = unless_stuck(reader, remote, patience, batch.fetch(&txns)).await {
+        if let Err(shard) = unless_stuck(reader, remote, patience, batch.fetch(reader, &txns)).await
+        {
             return self.give_up(&batch, shard);
         }
         let mut bytes = 0;
         for (place, txn) in txns.into_iter().enumerate() {
-            if batch.is_outdated_for(&txn) {
-                rare::probe("a tentative transaction was deferred");
+            if batch.is_outdated_for(&txn, place) {
+                rare::probe("a transaction was deferred to the next batch");
                 self.verdicts.push(TxnDecision::Deferred(Box::new(txn)));
                 continue;
             }

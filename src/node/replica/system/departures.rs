@@ -7,13 +7,14 @@ use std::collections::BTreeSet;
 
 use super::voters::awaits_standby;
 use crate::{
-    machine::{PlacementChange, Reader, ShardCommand, ShardOrder},
+    cluster::Reason,
+    machine::{MoveObstacle, PlacementChange, Reader, ShardCommand, ShardOrder},
     node::replica::{
         group::RaftGroup,
         proposer::{Proposer, RequestStep},
     },
     raft::Aim,
-    types::{Index, NodeId},
+    types::{Index, NodeId, ShardId},
 };
 
 /// The number of election timeouts without a move and without a request for its removal after which a member returns to the shards.
@@ -31,6 +32,8 @@ pub(super) struct Departures {
     /// The number of ticks since the present departure was asked for, and since a shard has moved for it.
     unasked_ticks: u32,
     still_ticks: u32,
+    /// A shard that the leaving members cannot leave, with the reason.
+    pub obstacle: Option<(ShardId, MoveObstacle)>,
 }
 
 impl Departures {
@@ -41,6 +44,7 @@ impl Departures {
             proposed: 0,
             unasked_ticks: 0,
             still_ticks: 0,
+            obstacle: None,
         }
     }
 
@@ -52,12 +56,12 @@ impl Departures {
         proposer: &mut Proposer,
         mut removed: BTreeSet<NodeId>,
         active: &BTreeSet<NodeId>,
-    ) -> Option<&'static str> {
+    ) -> Option<Reason> {
         if removed.is_empty() {
             return None;
         }
         if self.reader.phase().is_splitting() {
-            return Some("the cluster is being split: wait for that, or cancel it");
+            return Some("the cluster is being split: wait for that, or cancel it".into());
         }
         // First: the order is at least as new as what Raft knows to be applied.
         let is_applied = self.is_applied(group);
@@ -78,20 +82,29 @@ impl Departures {
         let idle_ticks = self.unasked_ticks.max(self.still_ticks);
         if !are_leaving && !is_free && idle_ticks < TURN_TIMEOUTS * group.limits.election_ticks {
             return Some(
-                "the replicas of another member are moving first: see `sicli shard list`, and repeat the request",
+                "the replicas of another member are moving first: see `sicli shard list`, and repeat the request".into(),
             );
         }
         self.unasked_ticks = 0;
         if is_applied && !are_leaving {
             self.propose(group, proposer, removed);
         }
+        if let Some((ShardId(shard), obstacle)) =
+            self.obstacle.filter(|_| are_leaving && !have_left)
+        {
+            let remedy = obstacle.remedy();
+            let reason = format!(
+                "the member's replica of shard {shard} cannot move, because {obstacle}: {remedy}, and repeat the request"
+            );
+            return Some(reason.into());
+        }
         if !(is_applied && are_leaving && have_left) {
             return Some(
-                "the replicas of the member are still moving, which needs the other members and a majority of each shard: see `sicli shard list`, follow the remedies of `sicli cluster health`, and repeat the request",
+                "the replicas of the member are still moving, which needs the other members and a majority of each shard: see `sicli shard list`, follow the remedies of `sicli cluster health`, and repeat the request".into(),
             );
         }
-        awaits_standby(group.raft.membership(), &placement, active).then_some(
-            "a standby has to take over the vote of the member in shard 0: see `sicli shard list`, start or remove the standbys that are down or lag, and repeat the request",
+        awaits_standby(group.raft.membership(), &placement, active).then(||
+            "a standby has to take over the vote of the member in shard 0: see `sicli shard list`, start or remove the standbys that are down or lag, and repeat the request".into(),
         )
     }
 

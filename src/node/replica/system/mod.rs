@@ -1,5 +1,5 @@
 //! The duties that exist once in a cluster: changes of members (`admin`, `departures`), the times of leases (`leases`,
-//! `lease_requests`), transactions over several slots (`coordinator`), the places of shards (`placer`) and of its own `voters`, and the cluster version,
+//! `lease_requests`), transactions over several slots (`coordinator`), the places of shards (`placer`) and of its own `voters`, the `standby_batches`, and the cluster version,
 //! compactions and the first revision after a restore (`upkeep`).
 //!
 //! They belong to the system group, which is shard 0. Its leader performs them, by proposing commands.
@@ -11,6 +11,7 @@ mod lease_requests;
 mod leases;
 mod placer;
 mod renewal_horizon;
+mod standby_batches;
 mod upkeep;
 mod voters;
 
@@ -18,7 +19,7 @@ use bytes::Bytes;
 
 use self::{
     admin::Admin, coordinator::Coordinator, lease_requests::LeaseRequests, leases::LeaseTimers,
-    placer::Placer, upkeep::Upkeep,
+    placer::Placer, standby_batches::StandbyBatches, upkeep::Upkeep,
 };
 use super::{
     group::RaftGroup,
@@ -28,8 +29,8 @@ use super::{
 };
 use crate::{
     cluster::Roster,
-    env::task::watch,
-    machine::{ClientTxn, LeaseChange, Machine, Reader, SlotMap},
+    env::task::{select, watch},
+    machine::{ClientTxn, LeaseChange, Machine, Reader, ShardOrder, SlotMap},
     node::replica::resources::NodeResources,
     raft::Notice,
 };
@@ -41,6 +42,7 @@ pub(super) struct SystemDuties {
     pub lease_requests: LeaseRequests,
     pub upkeep: Upkeep,
     pub coordinator: Coordinator,
+    pub standby_batches: StandbyBatches,
     placer: Placer,
     reader: Reader,
     /// The applied members.
@@ -63,6 +65,7 @@ impl SystemDuties {
             lease_requests: LeaseRequests::default(),
             upkeep: Upkeep::new(machine.reader(), roster.clone(), node),
             coordinator: Coordinator::new(machine.reader()),
+            standby_batches: StandbyBatches::default(),
             placer: Placer::new(machine.reader(), space.low_members()),
             reader: machine.reader(),
             roster,
@@ -89,9 +92,19 @@ impl SystemDuties {
         if self.reader.phase().may_have_shards() {
             self.placer
                 .tick(group, proposer, self.admin.successor(group.now_us()));
+            self.admin.departures.obstacle = self.placer.obstacle;
         }
         if self.is_sharded() {
             self.reader.tick_watches(group.limits.election_ticks);
+        }
+    }
+
+    /// Waits until there is work for [`Self::before_ready`]. May be cancelled.
+    pub async fn awaited(&mut self) {
+        select! {
+            biased;
+            () = self.coordinator.evaluated() => {}
+            () = self.standby_batches.due() => {}
         }
     }
 
@@ -141,6 +154,8 @@ impl SystemDuties {
     ) {
         if let Some(map) = &self.map {
             self.coordinator.advance(group, proposer, map);
+            let has_directives = || self.reader.with_order(ShardOrder::queued) > Some(0);
+            self.standby_batches.hold(group, has_directives);
         }
         self.lease_requests.confirm_leader(reads);
     }

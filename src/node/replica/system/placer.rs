@@ -7,14 +7,14 @@ use bytes::Bytes;
 use super::voters::{VoterChange, VoterChoice};
 use crate::{
     env::{rare, task::watch},
-    machine::{MemberHealth, PlacementChange, Reader, ShardCommand},
+    machine::{MemberHealth, MoveObstacle, PlacementChange, Reader, ShardCommand, since},
     node::replica::{
         group::RaftGroup,
         proposer::{Proposer, RequestStep},
         removal_polls::confirmed_followers,
     },
     raft::{Aim, MembershipChange, ReplicaStatus},
-    types::{Index, NodeId},
+    types::{Index, NodeId, ShardId},
 };
 
 /// The number of election timeouts without a message after which a member counts as down. A move to it is then given up.
@@ -31,6 +31,8 @@ pub(super) struct Placer {
     proposed: Index,
     /// The version of a settled placement and the health of the members, if these need no change.
     at_rest: Option<(u64, MemberHealth)>,
+    /// The first shard that a leaving member cannot leave, with the reason.
+    pub obstacle: Option<(ShardId, MoveObstacle)>,
     /// The standby that is called to vote, and the number of ticks since.
     called: Option<(NodeId, usize)>,
     /// The standbys that did not catch up when they were called, until none is called.
@@ -46,6 +48,7 @@ impl Placer {
             silent_ticks: BTreeMap::new(),
             proposed: 0,
             at_rest: None,
+            obstacle: None,
             called: None,
             passed_over: BTreeSet::new(),
         }
@@ -79,6 +82,15 @@ impl Placer {
         let Some(placement) = placement.flatten() else {
             return;
         };
+        let is_left = |shard| {
+            !placement
+                .shard(shard)
+                .place
+                .nodes
+                .is_disjoint(placement.leaving())
+        };
+        self.obstacle =
+            (placement.obstacles(&health).into_iter()).find(|(shard, _)| is_left(*shard));
         let Some(change) = placement.plan(&health) else {
             self.at_rest = (placement.is_settled()).then_some((placement.version(), health));
             return;
@@ -165,8 +177,9 @@ impl Placer {
         let mut health = MemberHealth {
             active: [group.outbox.node].into(),
             full: &*self.low_on_space.borrow() | &self.reader.settings().alarms,
-            lost: BTreeSet::new(),
+            system_leader: Some(group.outbox.node),
             are_copying: self.reader.with_order(|order| order.next_map().is_some()) == Some(true),
+            ..MemberHealth::default()
         };
         for (id, ticks) in &self.silent_ticks {
             let silent_s = *ticks as u64 * group.limits.tick_ms / 1_000;
@@ -175,6 +188,9 @@ impl Placer {
             } else if rebuild_after_s.is_some_and(|after_s| (1..=silent_s).contains(&after_s)) {
                 health.lost.insert(*id);
             }
+        }
+        if self.reader.cluster_version() >= since::LOAD_REPORTS {
+            group.findings.loads.lock().complete(&mut health);
         }
         health
     }

@@ -14,7 +14,11 @@ use crate::{
     machine::{
         CallBody, PlacedShard, RemoteReplicas, SentQuery, ShardAnswer, ShardCall, ShardQuery,
     },
-    node::replica::{handle::SystemLink, resources::NodeResources},
+    node::{
+        findings::Findings,
+        loads::MemberLoads,
+        replica::{handle::SystemLink, resources::NodeResources},
+    },
     rpc::encode_call,
     types::{NodeId, ShardId},
 };
@@ -29,6 +33,7 @@ pub(crate) struct Calls {
     transport: Arc<dyn Transport>,
     /// Reads the placement.
     system: SystemLink,
+    findings: Arc<Findings>,
     table: Arc<Mutex<CallTable>>,
 }
 
@@ -66,6 +71,8 @@ struct CallRegistration {
 struct Holders {
     /// The other nodes with a replica, ascending.
     nodes: Vec<NodeId>,
+    /// Those of them that are not slow, which are asked first.
+    fast: Vec<NodeId>,
     /// The place of the one to ask first, which spreads the askers.
     first: usize,
     /// True if this node's own replica serves.
@@ -74,7 +81,7 @@ struct Holders {
 
 impl Holders {
     /// Returns the nodes that a node asks. A read needs a replica that stays; the leader may be on any.
-    fn of(shard: &PlacedShard, own: NodeId, call: &ShardCall) -> Holders {
+    fn of(shard: &PlacedShard, own: NodeId, call: &ShardCall, loads: &MemberLoads) -> Holders {
         let mut nodes = shard.nodes();
         if !is_for_leader(call) && nodes.iter().any(|id| shard.is_served_by(*id)) {
             nodes.retain(|id| shard.is_served_by(*id));
@@ -82,6 +89,11 @@ impl Holders {
         nodes.remove(&own);
         Holders {
             first: own.0 as usize % nodes.len().max(1),
+            fast: nodes
+                .iter()
+                .copied()
+                .filter(|id| !loads.is_slow(*id))
+                .collect(),
             nodes: nodes.into_iter().collect(),
             is_local: shard.is_served_by(own),
         }
@@ -100,6 +112,7 @@ impl Calls {
             node: node.config.node,
             transport,
             system: node.system.clone(),
+            findings: node.findings.clone(),
             table: Arc::new(table.into()),
         });
         let remote = Arc::<Calls>::downgrade(&calls);
@@ -150,7 +163,8 @@ impl Calls {
             return Some(());
         }
         let holders = self.system.get().reader.with_order(|order| {
-            Holders::of(order.placement().shard(call.shard), self.node, call)
+            let placed = order.placement().shard(call.shard);
+            Holders::of(placed, self.node, call, &self.findings.loads.lock())
         })?;
         let asked = self.table.lock().choose(call.id, &holders)?;
         let receivers = holders.nodes.into_iter();
@@ -213,17 +227,21 @@ impl CallTable {
 
     /// Counts an attempt of a query, and returns the node to ask; `None` if there is none, or the query has ended.
     fn choose(&mut self, id: u64, holders: &Holders) -> Option<NodeId> {
-        let nodes = &holders.nodes;
         let pending = self.pending.get_mut(&id)?;
-        if holders.is_local && pending.attempts >= nodes.len() {
+        if holders.is_local && pending.attempts >= holders.nodes.len() {
             rare::probe("a query was left to a new local replica");
             self.pending.remove(&id);
             return None;
         }
+        let nodes = if pending.attempts < holders.fast.len() {
+            &holders.fast
+        } else {
+            &holders.nodes
+        };
         let preferred = self.preferred.get(&pending.call.shard).copied();
         let next = match pending.asked.map(successor).or(preferred) {
             Some(least) => nodes.iter().find(|id| **id >= least).or(nodes.first()),
-            None => nodes.get(holders.first),
+            None => nodes.get(holders.first).or(nodes.first()),
         };
         if pending.attempts > 0 {
             self.silent.insert(pending.call.shard);
@@ -310,6 +328,7 @@ mod tests {
     fn holders() -> Holders {
         Holders {
             nodes: vec![NodeId(1), NodeId(2)],
+            fast: Vec::new(),
             first: 0,
             is_local: false,
         }

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Each kind of finding in the metrics, with the alerts of which one must fire.
-pub const ALERTS: [(&str, &[&str]); 29] = [
+pub const ALERTS: [(&str, &[&str]); 32] = [
     ("node-failed", &["SisyphusNodeFailed"]),
     (
         "no-leader",
@@ -67,6 +67,9 @@ pub const ALERTS: [(&str, &[&str]); 29] = [
     ("mirror-behind", &["SisyphusMirrorBehind"]),
     ("mirror-stopped", &["SisyphusMirrorBehind"]),
     ("fenced", &["SisyphusWritesFailing"]),
+    ("zone-at-risk", &["SisyphusHealthFinding"]),
+    ("member-slow", &["SisyphusHealthFinding"]),
+    ("move-blocked", &["SisyphusHealthFinding"]),
 ];
 
 /// The alerts about the machine that runs the test.

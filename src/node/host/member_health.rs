@@ -1,0 +1,64 @@
+//! The state of the members as any node sees it, for the health report and for commands about the placement. The leader of the system
+//! group plans by the same reports, and by its own view of who answers.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use crate::{machine::MemberHealth, node::Node, types::NodeId};
+
+/// The time without a report after which a member counts as down. It has four reports.
+const SILENCE: Duration = Duration::from_secs(2);
+
+#[doc(hidden)]
+impl Node {
+    /// Returns the state of the members. Before they report their loads, every disk has room.
+    pub fn member_health(&self) -> MemberHealth {
+        let (node, system) = (&self.inner.node, self.system());
+        let mut health = MemberHealth {
+            active: [self.id()].into(),
+            full: &*system.low_on_space.borrow() | &system.reader.settings().alarms,
+            ..MemberHealth::default()
+        };
+        let rebuild_after_s =
+            (system.reader).with_order(|order| order.placement().rebuild_after_s());
+        for id in system.other_members(self.id()) {
+            let silence = self.heard_from(id);
+            if silence.is_some_and(|time| time < SILENCE) {
+                health.active.insert(id);
+            } else if (1..=silence.unwrap_or(self.uptime()).as_secs())
+                .contains(&rebuild_after_s.unwrap_or(0))
+            {
+                health.lost.insert(id);
+            }
+        }
+        let loads = node.findings.loads.lock();
+        let reporting = BTreeSet::from_iter(loads.all().map(|(id, _)| id));
+        if !reporting.is_empty() {
+            health.active.retain(|id| reporting.contains(id));
+            loads.complete(&mut health);
+        }
+        health
+    }
+
+    /// Returns the members that are slow, with the time that a commit takes there.
+    pub fn slow_members(&self) -> Vec<(NodeId, Duration)> {
+        let loads = self.inner.node.findings.loads.lock();
+        let slow = loads.all().filter(|(_, load)| load.is_slow);
+        slow.map(|(id, load)| {
+            (
+                id,
+                Duration::from_micros(load.round_trip_us.saturating_add(load.write_us)),
+            )
+        })
+        .collect()
+    }
+
+    /// Returns true if this process has run for long enough to have the reports of all members that are up.
+    pub fn knows_loads(&self) -> bool {
+        self.uptime() >= SILENCE
+    }
+
+    fn uptime(&self) -> Duration {
+        let node = &self.inner.node;
+        Duration::from_micros(node.clock.now_us() - node.started_us)
+    }
+}
