@@ -63,9 +63,16 @@ pub(super) struct Common {
     /// Output format
     #[arg(short = 'w', long, alias = "write-out", global = true, value_enum, default_value_t = Format::Text)]
     pub output: Format,
-    /// Timeout of each request, for example 500ms, 1.5s or 1m30s
-    #[arg(long, global = true, default_value = "5s", value_parser = duration)]
-    pub timeout: Duration,
+    /// Timeout of each request, for example 500ms, 1.5s or 1m30s; if given, also of the wait for moves of replicas [default: 5s]
+    #[arg(long, global = true, value_parser = duration)]
+    pub timeout: Option<Duration>,
+}
+
+impl Common {
+    /// Returns the timeout of each request.
+    pub fn request_timeout(&self) -> Duration {
+        self.timeout.unwrap_or(Duration::from_secs(5))
+    }
 }
 
 /// The password is not shown.

@@ -16,8 +16,8 @@
 //!   is a JSON value.
 //! * Keys and values are bytes. On the command line they are taken verbatim; in the output, bytes that
 //!   are not UTF-8 are escaped in text and base64-encoded in JSON. A terminal receives no control characters.
-//! * Every command terminates: requests after `--timeout`, a load test after its duration. Only `watch`, `lock`, `elect`,
-//!   `shard split`, `edit`, `repl` and `lease keep-alive` run until they are stopped, or the command that they started has ended.
+//! * Every command terminates: requests after `--timeout`, a load test after its duration, moves and splits at their end or when they
+//!   are stuck. Only `watch`, `lock`, `elect`, `edit`, `repl` and `lease keep-alive` run until they are stopped, or the command that they started has ended.
 //! * `get` writes the value alone into a pipe, without a newline, so that a file comes back as it was stored.
 
 mod alarm;
@@ -65,6 +65,7 @@ mod restore;
 mod roles;
 mod rollout;
 mod shard;
+mod shard_changes;
 mod shard_recovery;
 mod signals;
 mod timestamp;
@@ -235,7 +236,7 @@ impl ClusterSession {
         Ok(ClusterSession {
             connections: open_connections(["--endpoints", "--"], endpoints, &login, certificates)
                 .await?,
-            timeout: common.timeout,
+            timeout: common.request_timeout(),
             common,
         })
     }
@@ -307,7 +308,7 @@ fn execute_locally<'a>(
             ClientCommand::PrepareRollout(args) => rollout::run(args, output).await,
             ClientCommand::Record(args) => record::run(&args, common, output).await,
             ClientCommand::Test(TestCommand::Chaos(args)) => {
-                chaos::run(&args, common.timeout, output).await
+                chaos::run(&args, common.request_timeout(), output).await
             }
             ClientCommand::Repl => Err(CommandError::usage("this is the shell already")),
             _ => unreachable!("the command needs a cluster"),

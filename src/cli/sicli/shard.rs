@@ -11,12 +11,11 @@ use super::{
     health::{ClusterHealth, describe},
     members,
     output::{Output, table},
+    shard_changes::{drain, move_replica, split},
     shard_recovery::{reconcile, recover},
 };
 use crate::{
-    cli::progress::ForegroundBar,
     client::Client,
-    env::task::sleep,
     gateway::health::ShardQuorum,
     proto::shards::{Move, Node, Shard, ShardMap, place_request::Command},
 };
@@ -28,12 +27,6 @@ const NODE_HEAD: [&str; 5] = ["member", "zone", "replicas", "leads", "state"];
 
 /// The time for which the list waits for the health reports. An endpoint that hangs must not hold it up for long.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The interval at which the progress of a split or of moves is read.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-/// The number of such intervals for which a move or a split waits for an election.
-const LEADERLESS_POLLS_MAX: u32 = 30;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ShardAction {
@@ -129,17 +122,17 @@ pub(super) async fn run(
                  needs a surviving replica of each; save a backup, then run `sicli shard split {shards} --confirm`"
             )));
         }
-        ShardAction::Split { shards, .. } => split(&mut client, shards).await?,
+        ShardAction::Split { shards, .. } => split(session, shards).await?,
         ShardAction::Cancel => client.split(1).await?,
         ShardAction::Move { shard, from, to } => {
             let from = members::find(&mut client, &from).await?.id;
             let to = members::find(&mut client, &to).await?.id;
-            move_replica(&mut client, Move { shard, from, to }).await?
+            move_replica(session, Move { shard, from, to }).await?
         }
         ShardAction::Unpin { shard } => client.place(Command::Unpin(shard)).await?,
         ShardAction::Drain { member } => {
             let id = members::find(&mut client, &member).await?.id;
-            drain(&mut client, id).await?
+            drain(session, id).await?
         }
         ShardAction::Undrain { member } => {
             let id = members::find(&mut client, &member).await?.id;
@@ -225,110 +218,8 @@ async fn voters(mut client: Client, count: Option<u32>, output: &Output) -> Comm
     output.success(&text, &json!({ "voters": count }))
 }
 
-/// Begins a split, or follows the one in progress, until all shards have a leader.
-async fn split(client: &mut Client, shards: u32) -> Result<ShardMap, CommandError> {
-    let bar = ForegroundBar::new(None, "{spinner} {bytes} copied ({elapsed})");
-    loop {
-        let map = client.split(shards).await?;
-        let led = map.groups.iter().filter(|group| group.leader != 0);
-        if map.shards == shards && led.count() > shards as usize {
-            bar.finish();
-            return Ok(map);
-        }
-        let has_ended = |map: &ShardMap| {
-            bar.set_position(map.copied_bytes);
-            map.splitting_into != shards
-        };
-        // Not by further requests for the split, which would undo a cancellation.
-        let map = follow(client, map, ShardChange::Split, has_ended).await?;
-        if map.shards < shards {
-            let reason =
-                "the split was cancelled, or this endpoint is behind: see `sicli shard list`";
-            return Err(CommandError::unknown(reason.to_owned()));
-        }
-        sleep(POLL_INTERVAL).await;
-    }
-}
-
-/// Moves a replica, and waits until its shard has the new member and lacks the old one.
-async fn move_replica(client: &mut Client, asked: Move) -> Result<ShardMap, CommandError> {
-    let begun = client.place(Command::Move(asked)).await?;
-    let bar = ForegroundBar::new(None, "{spinner} moving ({elapsed})");
-    let shard = |map: &ShardMap| map.groups.get(asked.shard as usize).cloned();
-    let has_ended = |map: &ShardMap| shard(map).is_none_or(|it| it.moving_to.is_empty());
-    let map = follow(client, begun, ShardChange::Move, has_ended).await?;
-    bar.finish();
-    match shard(&map).is_some_and(|it| it.voters.contains(&asked.to)) {
-        true => Ok(map),
-        false => Err(CommandError::unknown(format!(
-            "the move was given up, because member {} is down or leaving: see `sicli shard list`",
-            format_id(asked.to)
-        ))),
-    }
-}
-
-/// Drains a member, and waits until no shard has it.
-async fn drain(client: &mut Client, id: u64) -> Result<ShardMap, CommandError> {
-    let begun = client.place(Command::Drain(id)).await?;
-    let all = replicas_of(id, &begun);
-    let bar = ForegroundBar::new(all, "{spinner} {pos} of {len} replicas moved ({elapsed})");
-    let has_ended = |map: &ShardMap| {
-        let left = replicas_of(id, map);
-        bar.set_position(all.saturating_sub(left));
-        left == 0 || !map.nodes.iter().any(|it| it.id == id && it.is_drained)
-    };
-    let map = follow(client, begun, ShardChange::Move, has_ended).await?;
-    bar.finish();
-    match replicas_of(id, &map) {
-        0 => Ok(map),
-        _ => Err(CommandError::unknown(
-            "the drain was cancelled: see `sicli shard list`",
-        )),
-    }
-}
-
-/// A change of the shards that needs their leaders.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum ShardChange {
-    /// A split, which needs the leader of every shard.
-    Split,
-    /// Moves of replicas, which need the leaders of the shards that move.
-    Move,
-}
-
-/// Reads the map until a change has ended. Errors: a shard that it needs stays without a leader.
-async fn follow(
-    client: &mut Client,
-    mut map: ShardMap,
-    change: ShardChange,
-    has_ended: impl Fn(&ShardMap) -> bool,
-) -> Result<ShardMap, CommandError> {
-    let is_needed = |it: &&Shard| change == ShardChange::Split || !it.moving_to.is_empty();
-    let mut leaderless_polls = 0;
-    while !has_ended(&map) {
-        let mut needed = map.groups.iter().filter(is_needed);
-        let stuck = needed.find(|it| it.leader == 0);
-        leaderless_polls = stuck.map_or(0, |_| leaderless_polls + 1);
-        if let Some(shard) = stuck.filter(|_| leaderless_polls > LEADERLESS_POLLS_MAX) {
-            let id = shard.id;
-            let voters = id_list(&shard.voters);
-            return Err(CommandError::unknown(match change {
-                ShardChange::Split => format!(
-                    "shard {id} has no leader, so the split waits: start a majority of the members {voters}, and it continues; or end it with `sicli shard cancel`"
-                ),
-                ShardChange::Move => format!(
-                    "shard {id} has no leader, so its replicas cannot move: start a majority of the members {voters}, and the move continues; if they are lost, see `sicli shard recover`"
-                ),
-            }));
-        }
-        sleep(POLL_INTERVAL).await;
-        map = client.shards().await?;
-    }
-    Ok(map)
-}
-
 /// Returns the number of data shards that have a member, or are moving to it.
-fn replicas_of(id: u64, map: &ShardMap) -> u64 {
+pub(super) fn replicas_of(id: u64, map: &ShardMap) -> u64 {
     let has = |it: &&Shard| {
         [&it.voters, &it.learners, &it.moving_to]
             .iter()
@@ -343,7 +234,7 @@ fn or_dash(text: String) -> String {
         .unwrap_or_else(|| "-".to_owned())
 }
 
-fn id_list(ids: &[u64]) -> String {
+pub(super) fn id_list(ids: &[u64]) -> String {
     or_dash(Vec::from_iter(ids.iter().copied().map(format_id)).join(","))
 }
 
