@@ -1,10 +1,10 @@
-//! `cargo sim scaling`: prints the simulated write rate of clusters of several sizes.
+//! `cargo sim scaling`: prints the simulated write rate of clusters of several sizes, and the work of their busiest nodes.
 
 use std::{process::ExitCode, thread, time::Duration};
 
 use sisyphus_sim_core::scaling::{
-    API_SERVERS, BYTES_PER_SECOND, CLIENTS_PER_NODE, Conditions, ScalingLoad, VALUE_BYTES,
-    write_rate_under,
+    API_SERVERS, BYTES_PER_SECOND, CLIENTS_PER_NODE, Conditions, SMALL_BYTES, SMALL_WRITERS,
+    ScalingLoad, VALUE_BYTES, write_rate_under,
 };
 
 use crate::output::out;
@@ -21,6 +21,9 @@ pub(super) struct ScalingArgs {
     /// Send the requests of Kubernetes, with the watches of three API servers, instead of puts.
     #[arg(long)]
     kubernetes: bool,
+    /// Have 1,024 clients update small values, with three watches of all of them, instead of large puts.
+    #[arg(long, conflicts_with = "kubernetes")]
+    small: bool,
     /// Time that a packet takes from one node to another, in milliseconds.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(0..=50))]
     delay_ms: u64,
@@ -33,26 +36,34 @@ pub(super) fn execute(args: ScalingArgs) -> Result<ExitCode, String> {
         nodes,
         shards,
         kubernetes,
+        small,
         delay_ms,
     } = args;
-    let (load, requests) = match kubernetes {
-        true => (
-            ScalingLoad::Kubernetes,
-            format!("update objects of 2 to 8 KiB, which {API_SERVERS} API servers watch"),
-        ),
-        false => (
+    let clients = format!("On each, {CLIENTS_PER_NODE} clients");
+    let (load, requests) = if kubernetes {
+        let requests = format!(
+            "{clients} update objects of 2 to 8 KiB, which {API_SERVERS} API servers watch"
+        );
+        (ScalingLoad::Kubernetes, requests)
+    } else if small {
+        let requests = format!(
+            "{SMALL_WRITERS} clients update values of {SMALL_BYTES} bytes, which {API_SERVERS} nodes watch"
+        );
+        (ScalingLoad::SmallUpdates, requests)
+    } else {
+        (
             ScalingLoad::Puts,
-            format!("write {} KiB", VALUE_BYTES >> 10),
-        ),
+            format!("{clients} write {} KiB", VALUE_BYTES >> 10),
+        )
     };
     let delay = Duration::from_millis(delay_ms);
     out!(
-        "Simulated: each node has {} MB/s for its disk and for each direction of its link, and {CLIENTS_PER_NODE} clients that \
-         {requests}. A packet takes {delay_ms} ms. CPU time is free.\n\n",
+        "Simulated: each node has {} MB/s for its disk and for each direction of its link. \
+         {requests}. A packet takes {delay_ms} ms. CPU time is free, so the work for a write is counted on the busiest node.\n\n",
         BYTES_PER_SECOND / 1_000_000,
     );
     out!(
-        "| nodes | shards | writes per simulated second | ratio | busiest disk, sender, receiver | failed |\n|---|---|---|---|---|---|\n"
+        "| nodes | shards | writes per simulated second | ratio | busiest disk, sender, receiver | frames | batches of frames | entries | syncs | failed |\n|---|---|---|---|---|---|---|---|---|---|\n"
     );
     let clusters = nodes.iter().map(|nodes| (*nodes, shards));
     let mut first = None;
@@ -63,11 +74,12 @@ pub(super) fn execute(args: ScalingArgs) -> Result<ExitCode, String> {
         let measured = measured.map_err(|_| "the run has panicked")??;
         let (rate, errors, [disk, sender, receiver]) =
             (measured.rate, measured.errors, measured.busiest);
+        let work = measured.work.map(|count| format!("{count:.2}")).join(" | ");
         let example = errors.first().map(|error| format!(", such as: {error}"));
         let failed = format!("{}{}", errors.len(), example.unwrap_or_default());
         let ratio = rate / *first.get_or_insert(rate);
         out!(
-            "| {nodes} | {shards} | {rate:.0} | {ratio:.2} | {disk}, {sender}, {receiver} % | {failed} |\n"
+            "| {nodes} | {shards} | {rate:.0} | {ratio:.2} | {disk}, {sender}, {receiver} % | {work} | {failed} |\n"
         );
     }
     Ok(ExitCode::SUCCESS)

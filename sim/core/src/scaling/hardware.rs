@@ -49,6 +49,8 @@ struct Bandwidth {
     free_at: Mutex<Option<Instant>>,
     /// The size of all transfers so far.
     bytes: AtomicU64,
+    /// The number of packets or syncs so far.
+    operations: AtomicU64,
 }
 
 impl Bandwidth {
@@ -75,6 +77,20 @@ pub(super) struct NodeHardware {
     writing: Arc<Bandwidth>,
     sending: Bandwidth,
     receiving: Bandwidth,
+    /// The frames that it has sent or received.
+    frames: AtomicU64,
+}
+
+/// The work of a node so far, which takes CPU time on a machine.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct NodeWork {
+    /// The frames that it has sent or received.
+    pub frames: u64,
+    /// The batches in which those have crossed its link.
+    pub batches: u64,
+    /// The entries that its replicas have applied.
+    pub entries: u64,
+    pub syncs: u64,
 }
 
 impl NodeHardware {
@@ -86,6 +102,21 @@ impl NodeHardware {
     /// Returns the gateway of its node, once that serves.
     pub fn gateway(&self) -> Option<Gateway> {
         Some(self.node.get()?.1.clone())
+    }
+
+    /// Returns its work so far.
+    pub fn work(&self) -> NodeWork {
+        let operations = |device: &Bandwidth| device.operations.load(Relaxed);
+        let replicas = self
+            .host()
+            .into_iter()
+            .flat_map(|host| host.status().shards);
+        NodeWork {
+            frames: self.frames.load(Relaxed),
+            batches: operations(&self.sending) + operations(&self.receiving),
+            entries: replicas.map(|it| it.raft.applied).sum(),
+            syncs: operations(&self.writing),
+        }
     }
 
     /// Returns the bytes that it has written, sent and received since the last call.
@@ -184,6 +215,10 @@ async fn carry(
             bytes += frame.len();
             packet.push(frame);
         }
+        for (node, link) in [(from, &from.sending), (to, &to.receiving)] {
+            node.frames.fetch_add(packet.len() as u64, Relaxed);
+            link.operations.fetch_add(1, Relaxed);
+        }
         let sent = from
             .sending
             .transfer(bytes)
@@ -266,6 +301,7 @@ impl File for Limited<Arc<dyn File>> {
     }
 
     async fn sync(&self) -> DiskResult<()> {
+        self.1.operations.fetch_add(1, Relaxed);
         sleep_until(self.1.transfer(0) + LATENCY).await;
         self.0.sync().await
     }

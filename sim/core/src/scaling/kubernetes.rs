@@ -34,7 +34,7 @@ const EVENT_BYTES: usize = 1 << 20;
 /// The end of a client, which works until it fails.
 pub(super) type ClientEnd = Result<Infallible, Box<dyn Error + Send + Sync>>;
 
-fn resource(number: u64) -> KeyRange {
+pub(super) fn resource(number: u64) -> KeyRange {
     KeyRange {
         start: format!("/registry/resource{number}/").into(),
         end: RangeEnd::Before(format!("/registry/resource{number}0").into()),

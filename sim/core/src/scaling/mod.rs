@@ -1,6 +1,7 @@
 //! The write rate of clusters whose nodes have disks and links of a limited bandwidth (`hardware`), in simulated time.
 //!
-//! CPU time is free here. So this shows how the bytes of a write spread over the nodes, and not what a machine achieves.
+//! CPU time is free here. So the rate shows how the bytes of a write spread over the nodes, and not what a machine achieves. The work
+//! that would take CPU time is counted beside it.
 
 mod hardware;
 mod kubernetes;
@@ -26,7 +27,7 @@ use sisyphus::{
 use tokio::time::sleep;
 
 use self::{
-    hardware::{Hardware, HardwarePlatform, NodeHardware},
+    hardware::{Hardware, HardwarePlatform, NodeHardware, NodeWork},
     kubernetes::{ClientEnd, RESOURCES},
 };
 use crate::{rare, runtime};
@@ -38,6 +39,15 @@ pub const VALUE_BYTES: usize = 8 << 10;
 
 /// The number of clients on each node. Each writes random keys, whichever node leads them.
 pub const CLIENTS_PER_NODE: u64 = 48;
+
+/// The number of clients that update small values, whatever the number of nodes.
+pub const SMALL_WRITERS: u64 = 1_024;
+
+/// The size of those values in bytes.
+pub const SMALL_BYTES: usize = 104;
+
+/// The number of keys that they update.
+const SMALL_KEYS: u64 = 2_000;
 
 /// The time in which a cluster places its shards and leaders, the time before the measurement, and that of the measurement.
 const PLACING: Duration = Duration::from_secs(30);
@@ -54,6 +64,8 @@ pub enum ScalingLoad {
     Puts,
     /// They are API servers (`kubernetes`).
     Kubernetes,
+    /// [`SMALL_WRITERS`] of them update small values, and each API server watches all of those.
+    SmallUpdates,
 }
 
 /// The conditions of a measurement.
@@ -75,6 +87,8 @@ pub struct ScalingResult {
     pub errors: Vec<String>,
     /// The used share of the busiest disk, and of the busiest links for sending and for receiving, in percent.
     pub busiest: [u64; 3],
+    /// The frames, their batches, the applied entries and the syncs for a write, each on the node that has the most.
+    pub work: [f64; 4],
 }
 
 /// The writes so far.
@@ -104,7 +118,9 @@ impl WriteCounts {
     fn completed(&self, load: ScalingLoad) -> u64 {
         match load {
             ScalingLoad::Puts => self.acknowledged.load(Relaxed),
-            ScalingLoad::Kubernetes => self.events.load(Relaxed) / API_SERVERS,
+            ScalingLoad::Kubernetes | ScalingLoad::SmallUpdates => {
+                self.events.load(Relaxed) / API_SERVERS
+            }
         }
     }
 }
@@ -133,16 +149,16 @@ pub fn write_rate_under(
         split.map_err(|error| error.to_string())?;
         sleep(PLACING).await;
         let counts = Arc::<WriteCounts>::default();
-        for (client, gateway) in (0..nodes * CLIENTS_PER_NODE).zip(gateways.iter().cycle()) {
+        let (clients, resources) = match load {
+            ScalingLoad::Puts => (nodes * CLIENTS_PER_NODE, 0),
+            ScalingLoad::Kubernetes => (nodes * CLIENTS_PER_NODE, RESOURCES),
+            ScalingLoad::SmallUpdates => (SMALL_WRITERS, 1),
+        };
+        for (client, gateway) in (0..clients).zip(gateways.iter().cycle()) {
             tokio::spawn(work(gateway.clone(), client, load, counts.clone()));
         }
-        let watches = if load == ScalingLoad::Kubernetes {
-            API_SERVERS * RESOURCES
-        } else {
-            0
-        };
         let hosts = hardware.iter().filter_map(NodeHardware::host);
-        for (watch, host) in (0..watches).zip(hosts.cycle()) {
+        for (watch, host) in (0..API_SERVERS * resources).zip(hosts.cycle()) {
             let reader = host.stale(ShardId(0)).map_err(|error| error.to_string())?;
             let (counts, watching) = (
                 counts.clone(),
@@ -153,14 +169,27 @@ pub fn write_rate_under(
         sleep(WARM_UP).await;
         let before = counts.completed(load);
         hardware.iter().for_each(|it| _ = it.take_bytes());
+        let work_before = Vec::from_iter(hardware.iter().map(NodeHardware::work));
         sleep(MEASURED).await;
         let written = counts.completed(load) - before;
         let bytes = Vec::from_iter(hardware.iter().map(NodeHardware::take_bytes));
         let most = |device: usize| bytes.iter().map(|it| it[device]).max().unwrap_or(0);
+        let per_write = |count: fn(NodeWork) -> u64| {
+            let nodes = hardware.iter().zip(&work_before);
+            let done =
+                nodes.map(|(node, before)| count(node.work()).saturating_sub(count(*before)));
+            done.max().unwrap_or(0) as f64 / written.max(1) as f64
+        };
         let errors = counts.errors.lock().clone();
         Ok(ScalingResult {
             rate: written as f64 / MEASURED.as_secs_f64(),
             errors,
+            work: [
+                per_write(|it| it.frames),
+                per_write(|it| it.batches),
+                per_write(|it| it.entries),
+                per_write(|it| it.syncs),
+            ],
             busiest: std::array::from_fn(|device| {
                 100 * most(device) / (BYTES_PER_SECOND * MEASURED.as_secs())
             }),
@@ -212,6 +241,7 @@ async fn work(gateway: Gateway, client: u64, load: ScalingLoad, counts: Arc<Writ
     loop {
         counts.record(match (load, client) {
             (ScalingLoad::Puts, _) => put(&gateway, &mut rng, &counts).await,
+            (ScalingLoad::SmallUpdates, _) => update(&gateway, &mut rng).await,
             (ScalingLoad::Kubernetes, 0) => kubernetes::list(&gateway, &mut rng).await,
             (ScalingLoad::Kubernetes, _) => kubernetes::update(&gateway, &mut rng).await,
         });
@@ -225,6 +255,16 @@ async fn put(gateway: &Gateway, rng: &mut Rng, counts: &WriteCounts) -> ClientEn
         let put = Txn::of(Op::put(key, random_value(rng, VALUE_BYTES)));
         gateway.transact(put, &gateway.context(TIMEOUT)).await?;
         counts.count_write();
+    }
+}
+
+/// Updates small values of the first resource.
+async fn update(gateway: &Gateway, rng: &mut Rng) -> ClientEnd {
+    let prefix = kubernetes::resource(0).start;
+    loop {
+        let key = [&prefix[..], rng.below(SMALL_KEYS).to_string().as_bytes()].concat();
+        let put = Txn::of(Op::put(key.into(), random_value(rng, SMALL_BYTES)));
+        gateway.transact(put, &gateway.context(TIMEOUT)).await?;
     }
 }
 
