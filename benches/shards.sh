@@ -6,15 +6,16 @@
 #   split       the slowest request while three nodes split the same amount of data into eight shards
 #   slots       transactions over several slots, and single writes beside them, on four shards and on one
 #   idle        CPU time and memory of a node with 64 shards and with one
-#   watches     nine nodes with 16 shards beside three with one, each with an idle watch: the bytes between the nodes for a put,
-#               and the CPU time of the busiest node
+#   watches     nine nodes with 16 shards beside three with one, each with an idle watch: the bytes between the nodes for a put
+#   relief      the same two clusters, with 1,024 writers and three watches of everything with previous values: the CPU time of
+#               the busiest node for a put
 #   syncs       the syncs of all nodes for a lone put, with five nodes and with nine
 #   delay       large transactions beside small ones, and the rate of those over several slots, with DELAY_MS between the nodes
 #
 #   benches/shards.sh                           builds what it needs, takes about ten minutes and 6 GB of disk
 #   MB=100 BIN=target/dist benches/shards.sh join idle
 #
-# `SHARDS=4 benches/against-etcd.sh` has the latency and the CPU time of single requests. Needs jq and Python. Stops all processes and removes
+# `SHARDS=4 benches/against-etcd.sh` has the latency and the CPU time of single requests. Needs jq and Python, and `relief` needs etcdctl. Stops all processes and removes
 # all data at the end, even after an error.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -48,10 +49,12 @@ await() { # filter
     fail "not within ten minutes: $1"
 }
 
-# Waits until no shard moves, and the numbers of replicas and of leaders of so many nodes differ by one at most.
+# Waits until no shard moves, and the numbers of replicas and of leaders of so many nodes differ by one at most. From six
+# nodes on, all but the leader of shard 0 lead some shard.
 await_balance() { # nodes
-    await ".groups[1:] | all(.moving_to == []) and ([[.[].voters[]], [.[].leader]] | map(group_by(.) | map(length))
-        | all(length == $1 and max - min <= 1))"
+    await "def even: group_by(.) | map(length) | length == $1 and max - min <= 1;
+        .groups[0].leader as \$first | .groups[1:] | all(.moving_to == []) and ([.[].voters[]] | even)
+        and ([.[].leader] | if $1 < 6 then even else index(\$first) == null and (unique | length) == $1 - 1 end)"
 }
 
 # Replaces the running cluster by a new one. With a delay, its peers connect through a relay.
@@ -178,7 +181,7 @@ measure_syncs() {
 }
 
 measure_watches() {
-    local cluster nodes n before puts us first=""
+    local cluster nodes n before puts
     for cluster in "3 1" "9 16"; do
         nodes=${cluster% *}
         found "$nodes" "${cluster#* }"
@@ -188,12 +191,36 @@ measure_watches() {
         done
         before=$(peer_bytes "$nodes")
         puts=$(sicli workload --reads 0 --clients 64 --keys 100000 --value-bytes 4096 --duration "${SECONDS_EACH}s" | jq .writes.count)
-        echo -n "watches: $nodes nodes: $((($(peer_bytes "$nodes") - before) / puts)) bytes between them for a put of 4 KiB; "
-        before=$(each_cpu_ticks)
-        puts=$(sicli workload --reads 0 --clients 1024 --keys 100000 --duration "${SECONDS_EACH}s" | jq .writes.count)
-        us=$(paste <(echo "$before") <(each_cpu_ticks) | awk '{ print $2 - $1 }' | jq -s "max * 1e6 / $(getconf CLK_TCK) / $puts")
-        first=${first:-$us}
-        printf '%.1f us of the busiest for a small one, %.2f times less\n' "$us" "$(jq -n "$first / $us")"
+        echo "watches: $nodes nodes: $((($(peer_bytes "$nodes") - before) / puts)) bytes between them for a put of 4 KiB"
+    done
+}
+
+# Prints the CPU time of the busiest of so many nodes for a put of this size, in microseconds.
+busiest_us() { # nodes bytes
+    local before puts load=(workload --reads 0 --clients 1024 --keys 20000 --value-bytes "$2" --prefix "relief/$2/")
+    sicli "${load[@]}" --fill --duration 200ms >/dev/null
+    before=$(each_cpu_ticks)
+    puts=$(sicli "${load[@]}" --duration "${SECONDS_EACH}s" | jq .writes.count)
+    paste <(echo "$before") <(each_cpu_ticks) | awk -v nodes="$1" 'NR <= nodes { print $2 - $1 }' |
+        jq -s "max * 1e6 / $(getconf CLK_TCK) / $puts"
+}
+
+measure_relief() {
+    local cluster nodes n bytes us first=()
+    command -v etcdctl >/dev/null || fail "relief needs etcdctl"
+    for cluster in "3 1" "9 16"; do
+        nodes=${cluster% *}
+        found "$nodes" "${cluster#* }"
+        for n in 1 2 3; do
+            etcdctl --endpoints "$(endpoint "$n")" watch --prefix relief/ --prev-kv >/dev/null &
+            pids+=($!)
+        done
+        for bytes in 100 4096; do
+            us=$(busiest_us "$nodes" "$bytes")
+            first[bytes]=${first[bytes]:-$us}
+            printf 'relief: %d nodes, %d bytes: %.1f us of the busiest for a put, ratio %.2f\n' "$nodes" "$bytes" "$us" \
+                "$(jq -n "$us / ${first[bytes]}")"
+        done
     done
 }
 
@@ -216,9 +243,9 @@ measure_delay() {
 }
 
 echo "machine: $(nproc) cores, $(uname -sr), one synced 4 KiB write takes $(sync_ms) ms"
-[ $# -gt 0 ] || set -- placement join split slots idle watches syncs delay
+[ $# -gt 0 ] || set -- placement join split slots idle watches relief syncs delay
 for name; do
-    declare -F "measure_$name" >/dev/null || fail "there is no measurement $name: choose placement, join, split, slots, idle, watches, syncs or delay"
+    declare -F "measure_$name" >/dev/null || fail "there is no measurement $name: choose placement, join, split, slots, idle, watches, relief, syncs or delay"
     "measure_$name"
     previous=$name
 done
