@@ -86,9 +86,11 @@ impl Reader {
         let (mut bytes, mut slices) = (0, Slices::taking(&self.turns));
         slices.next().await;
         let selected = segment.select(keys, from..end);
-        if let Some(shards) = &view.gathered {
+        if let Some(shards) = view.gathered.as_ref().filter(|it| it.has_remote()) {
             let changes = selected.iter().map(|number| segment.change(*number));
-            shards.expect(changes.map(|(place, key)| (key, place.revision, ValuePart::Whole)));
+            let missing = changes.filter(|(place, key)| !self.has_version(key, place.revision));
+            shards.expect(missing.map(|(place, key)| (key, place.revision, ValuePart::Whole)));
+            shards.fetch_expected().await;
         }
         for number in selected {
             let (place, key) = segment.change(number).clone();
@@ -100,7 +102,7 @@ impl Reader {
                 };
                 break;
             }
-            let kv = match segment.mark_read(number) {
+            let kv = match segment.mark_read(number) || self.has_version(&key, revision) {
                 true => self.version(view, &key, revision).await?,
                 false => self.read_version(view, &key, revision).await?,
             };
