@@ -256,9 +256,11 @@ impl World {
 
     /// Returns the means of a client that logs in as the administrator, if there are users.
     pub(crate) fn security(&self) -> ClientSecurity {
-        let login = self.plan.users.then(|| Login {
+        let password = self.plan.users.then_some(ROOT_PASSWORD);
+        let password = password.or(self.redis.root_password.get().copied());
+        let login = password.map(|password| Login {
             name: ROOT.to_owned(),
-            password: ROOT_PASSWORD.to_owned(),
+            password: password.to_owned(),
         });
         ClientSecurity {
             login,

@@ -23,7 +23,10 @@ use crate::{
 /// The user, and its role.
 const GUEST: &str = "guest";
 
-/// The hash of the password `sesame`, as the simulation writes it.
+/// The password of both users.
+const PASSWORD: &str = "sesame";
+
+/// Its hash, as the simulation writes it.
 const HASH: Bytes = Bytes::from_static(b"4$sesame");
 
 /// The time for which one node misses the entries of the system group.
@@ -92,6 +95,7 @@ impl StringClient {
     pub(super) async fn check_logins(&mut self) -> OracleResult {
         for change in guest_setup() {
             if matches!(change, AuthChange::Enable { .. }) {
+                self.world.redis.root_password.get_or_init(|| PASSWORD);
                 self.let_node_lag().await;
             }
             // Some runs have tiny bounds.
@@ -137,7 +141,7 @@ impl StringClient {
     /// Lets all [`NEIGHBOURS`] log in and write at one node, and returns the replies to each.
     async fn write_as_all(&mut self) -> Vec<Vec<RedisReply>> {
         let write = |mut session: RedisSession, user: &str, key: &str| {
-            let commands = [format!("AUTH|{user}|sesame"), format!("SET|{key}|1")];
+            let commands = [format!("AUTH|{user}|{PASSWORD}"), format!("SET|{key}|1")];
             tokio::spawn(async move { session.send(&commands).await })
         };
         let written = self.connect(move |mut session, _| async move {

@@ -31,6 +31,8 @@ mod overdue;
 mod owed;
 mod session;
 
+use std::sync::OnceLock;
+
 use parking_lot::Mutex;
 
 pub(crate) use self::client::StringClient;
@@ -45,6 +47,8 @@ const LAST_CLIENT: u64 = 0;
 pub(crate) struct RedisClients {
     world: WorldLink,
     ledger: Mutex<StringLedger>,
+    /// The password of the root user, once the check of logins requires them. Nodes that join need it.
+    pub root_password: OnceLock<&'static str>,
 }
 
 impl RedisClients {
@@ -52,6 +56,7 @@ impl RedisClients {
         RedisClients {
             world,
             ledger: Mutex::new(StringLedger::new(plan)),
+            root_password: OnceLock::new(),
         }
     }
     /// Checks that the keys with deadlines go and the counters stay, that commands are served, that databases are apart, and that all
