@@ -169,6 +169,13 @@ pub fn write_rate_under(
         sleep(WARM_UP).await;
         let before = counts.completed(load);
         hardware.iter().for_each(|it| _ = it.take_bytes());
+        // Watches may fall behind, so the work is counted for revisions, and not for events.
+        let revision = || {
+            hardware[0]
+                .host()
+                .map_or(0, |host| host.status().shards[0].revision)
+        };
+        let revision_before = revision();
         let work_before = Vec::from_iter(hardware.iter().map(NodeHardware::work));
         sleep(MEASURED).await;
         let written = counts.completed(load) - before;
@@ -178,7 +185,7 @@ pub fn write_rate_under(
             let nodes = hardware.iter().zip(&work_before);
             let done =
                 nodes.map(|(node, before)| count(node.work()).saturating_sub(count(*before)));
-            done.max().unwrap_or(0) as f64 / written.max(1) as f64
+            done.max().unwrap_or(0) as f64 / (revision() - revision_before).max(1) as f64
         };
         let errors = counts.errors.lock().clone();
         Ok(ScalingResult {
