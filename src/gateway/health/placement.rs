@@ -85,7 +85,7 @@ impl PlacementFacts {
     /// Returns true unless another finding tells an obstacle, or it ends with the first reports of a member.
     fn is_finding(&self, shard: ShardId, obstacle: MoveObstacle) -> bool {
         match obstacle {
-            MoveObstacle::NoMajority | MoveObstacle::NoRoom(0) => false,
+            MoveObstacle::MajorityDown | MoveObstacle::NoRoom(0) => false,
             MoveObstacle::NoRoom(_) => true,
             // An operator waits for this move.
             MoveObstacle::NoMember => {

@@ -47,7 +47,7 @@ pub struct NodeRoom {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MoveObstacle {
     /// Most of its replicas are down.
-    NoMajority,
+    MajorityDown,
     /// The members that could take it are down, or have not announced their zones.
     NoMember,
     /// They lack so many bytes of room; 0 while its size is unknown.
@@ -82,7 +82,7 @@ impl MoveObstacle {
     /// Returns the action that removes it.
     pub fn remedy(self) -> &'static str {
         match self {
-            MoveObstacle::NoMajority => "start its members",
+            MoveObstacle::MajorityDown => "start its members",
             MoveObstacle::NoMember => "start the members that are down, or add a node",
             MoveObstacle::NoRoom(_) => "enlarge a disk, or add a node",
         }
@@ -92,7 +92,7 @@ impl MoveObstacle {
 impl fmt::Display for MoveObstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            MoveObstacle::NoMajority => f.write_str("most of its replicas are down"),
+            MoveObstacle::MajorityDown => f.write_str("most of its replicas are down"),
             MoveObstacle::NoMember => f.write_str("no member that could take it is up"),
             MoveObstacle::NoRoom(0) => f.write_str("its size has not been reported yet"),
             MoveObstacle::NoRoom(bytes) => write!(

@@ -209,7 +209,7 @@ impl<'a> Planner<'a> {
             let has_majority = self.has_majority(&shard.report.membership.voters);
             let obstacle = match repair {
                 // It cannot move, and would keep others from it.
-                Some(_) if !has_majority => Some(MoveObstacle::NoMajority),
+                Some(_) if !has_majority => Some(MoveObstacle::MajorityDown),
                 Some(Ok(nodes))
                     if moving < rare::bound("the shards that gain a node", REPAIRS_MAX, 1) =>
                 {
