@@ -151,9 +151,13 @@ impl ReadCheck<'_> {
         } else {
             start.fresh
         };
+        let (reference, shown) = (window.reference, natural(self.header.0.revision));
+        // With shards an entry has several revisions, and a read may see each one that follows its start.
+        let is_inside_entry = shown > reference.at(from).revision()
+            && shown > reference.at(reference.last_index_at(shown)).revision();
         // With shards, the keys of a node may be older than its users.
-        let may_lag = request.serializable && window.reference.now().shards().is_some();
-        let shown = natural(self.header.0.revision);
+        let may_lag =
+            (request.serializable || is_inside_entry) && reference.now().shards().is_some();
         let answer = |moment: StoreMoment<'_>, caller: &Caller| {
             moment.users().check(caller, Access::Read, &query.keys)?;
             let revision = match may_lag && moment.shards().is_some() {
