@@ -263,11 +263,11 @@ impl Reader {
     /// Answers `query`, and says at which revision the store stood. A page ends at the server's own
     /// bound, even if the query has none.
     pub async fn query(&self, query: &Query) -> Result<(Revision, Page), QueryError> {
-        // Every further turn is paid for by a whole snapshot that was installed meanwhile, or ends
-        // in a refusal because the revision was compacted.
+        let mut floor = self.floor;
+        // Every further turn follows a snapshot, a change of the shards or a compaction.
         loop {
             let mut view = self.steady().await;
-            if let Some(floor) = self.floor {
+            if let Some(floor) = floor {
                 let least = floor.max(view.compacted).max(query.revision);
                 view.revision = view.revision.min(self.resolved().max(least));
             }
@@ -280,6 +280,11 @@ impl Reader {
             let page = self.page(view.keyspace(&self.db), query, at).await;
             if self.is_valid(&view, at) {
                 return Ok((view.revision, self.remember(query, at, page?)));
+            }
+            if self.compacted() > at {
+                // Any revision since the first turn is fresh enough. At the latest one the read would wait for newer writes,
+                // and could be overtaken again and again.
+                floor.get_or_insert(view.revision);
             }
         }
     }
