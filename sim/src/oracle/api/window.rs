@@ -162,7 +162,9 @@ impl<'a> CallWindow<'a> {
 
     /// Returns the states from an entry on, each with every caller.
     pub fn cases(&self, from: Index) -> impl Iterator<Item = (StoreMoment<'a>, &Caller)> + Clone {
-        let moments = self.reference.since(from);
+        let later = self.reference.since(from).skip(1);
+        let later = later.flat_map(StoreMoment::with_inner_revisions);
+        let moments = std::iter::once(self.reference.at(from)).chain(later);
         moments.flat_map(|moment| self.callers.iter().map(move |caller| (moment, caller)))
     }
 

@@ -125,6 +125,7 @@ impl ReferenceStore {
         StoreMoment {
             store: self,
             index: self.applied() - 1,
+            revision: state.revision,
             state,
             next: Some(command),
         }

@@ -231,10 +231,12 @@ impl ReferenceStore {
     /// Returns the state after the entry at `index`; the first or the last state if there is no such entry.
     pub fn at(&self, index: Index) -> StoreMoment<'_> {
         let index = index.clamp(self.base, self.applied());
+        let state = &self.states[(index - self.base) as usize];
         StoreMoment {
             store: self,
             index,
-            state: &self.states[(index - self.base) as usize],
+            revision: state.revision,
+            state,
             next: None,
         }
     }
@@ -313,18 +315,12 @@ impl ReferenceStore {
         let moment = self.at(self.last_index_at(at));
         // With shards an entry has several revisions. A write has one of its own, and a read may see any of them.
         let is_own = moment.shards().is_some() && txn.writes();
-        let state = StateAfter {
-            revision: match moment.shards() {
-                Some(_) if is_own => at - 1,
-                Some(_) => at.min(self.latest()),
-                None => moment.revision(),
-            },
-            ..moment.state.clone()
+        let revision = match moment.shards() {
+            Some(_) if is_own => at - 1,
+            Some(_) => at.min(self.latest()),
+            None => moment.revision(),
         };
-        let moment = StoreMoment {
-            state: &state,
-            ..moment
-        };
+        let moment = StoreMoment { revision, ..moment };
         let (changes, mut reply) = moment.evaluate(txn, u64::MAX)?;
         reply.revision = if is_own { at } else { reply.revision };
         Ok((changes, reply))

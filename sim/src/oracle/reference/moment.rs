@@ -25,6 +25,8 @@ pub struct StoreMoment<'a> {
     pub store: &'a ReferenceStore,
     /// The index of the entry.
     pub index: Index,
+    /// The revision of the keys: that of the state, or an earlier one of the same entry.
+    pub(super) revision: Revision,
     pub(super) state: &'a StateAfter,
     /// The command that was executed in this state, if that is the one in question.
     pub(super) next: Option<&'a ExecutedCommand>,
@@ -111,7 +113,18 @@ impl ReferenceSettings {
 impl<'a> StoreMoment<'a> {
     /// The latest revision.
     pub fn revision(self) -> Revision {
-        self.state.revision
+        self.revision
+    }
+
+    /// Returns the states that a read may see from the entry before this one on, ending with this one. With shards, an entry gives
+    /// out several revisions.
+    pub fn with_inner_revisions(self) -> impl Iterator<Item = Self> + Clone {
+        let first = match self.shards() {
+            Some(_) => self.store.at(self.index.saturating_sub(1)).revision + 1,
+            None => self.revision,
+        };
+        let revisions = first.clamp(self.compacted(), self.revision)..=self.revision;
+        revisions.map(move |revision| StoreMoment { revision, ..self })
     }
 
     /// The oldest revision that can be read.
