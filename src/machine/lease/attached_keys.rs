@@ -12,6 +12,7 @@ use crate::{
         scan_turns::{ScanTurns, Slices},
     },
     lsm::ValuePart,
+    read::turns::ReadTurns,
     types::Revision,
 };
 
@@ -109,15 +110,16 @@ impl Reader {
         access: Access,
         bytes_max: usize,
     ) -> Result<Vec<Bytes>, QueryError> {
+        let mut turns = ReadTurns::new(self);
         loop {
-            let view = self.steady().await;
+            let view = turns.view().await;
             let at = view.revision;
             let view = self.gather(view, &KeyRange::all(), at).await;
             let db = view.keyspace(&self.db);
             let checked = check_lease(db, &view, &self.caller, access, id).await;
             let keys = AttachedKeys::new(db, id, view.revision);
             let keys = keys.collect(&self.turns, bytes_max).await;
-            if self.is_valid(&view, view.revision) {
+            if turns.end(&view, view.revision) {
                 checked?;
                 return Ok(keys?);
             }

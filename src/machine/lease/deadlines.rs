@@ -35,6 +35,7 @@ use crate::{
     Compare, GrantedLease, KeyRange, MachineError, Op, QueryError, Reader, Relation, Target, Txn,
     kv::{keyspace::Keyspace, mvcc, scan_turns::Slices},
     lsm::ValuePart,
+    read::turns::ReadTurns,
     types::Revision,
 };
 
@@ -275,8 +276,9 @@ impl Reader {
         before_ms: u64,
         visit: impl Fn(&mut T, &[u8], u64),
     ) -> Result<(Revision, T), QueryError> {
+        let mut turns = ReadTurns::new(self);
         loop {
-            let view = self.steady().await;
+            let view = turns.view().await;
             let revision = view.revision;
             let mut summary = T::default();
             if !view.has_deadlines {
@@ -292,7 +294,7 @@ impl Reader {
             };
             let slices = Slices::taking(&self.turns);
             let scanned = scan_deadlines(view.keyspace(&self.db), revision, 0, slices, visit).await;
-            if self.is_valid(&view, revision) {
+            if turns.end(&view, revision) {
                 scanned?;
                 return Ok((revision, summary));
             }

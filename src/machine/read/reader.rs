@@ -6,7 +6,10 @@ use std::{
     sync::{Arc, atomic::AtomicUsize},
 };
 
-use super::{count_cache::CountCache, hot_ranges::HotRanges, range_summaries::RangeSummaries};
+use super::{
+    count_cache::CountCache, hot_ranges::HotRanges, range_summaries::RangeSummaries,
+    turns::ReadTurns,
+};
 use crate::{
     Bounds, Caller, ClusterSettings, Page, Query, QueryError, Reply, Txn,
     auth::check_txn,
@@ -263,14 +266,10 @@ impl Reader {
     /// Answers `query`, and says at which revision the store stood. A page ends at the server's own
     /// bound, even if the query has none.
     pub async fn query(&self, query: &Query) -> Result<(Revision, Page), QueryError> {
-        let mut floor = self.floor;
-        // Every further turn follows a snapshot, a change of the shards or a compaction.
+        let floor = self.floor.map(|floor| floor.max(query.revision));
+        let mut turns = ReadTurns::from_floor(self, floor);
         loop {
-            let mut view = self.steady().await;
-            if let Some(floor) = floor {
-                let least = floor.max(view.compacted).max(query.revision);
-                view.revision = view.revision.min(self.resolved().max(least));
-            }
+            let view = turns.view().await;
             let auth = &view.settings.auth;
             auth.check_read(&self.caller, &query.keys)
                 .map_err(Stop::from)?;
@@ -278,13 +277,8 @@ impl Reader {
                 .map_err(QueryError::Refused)?;
             let view = self.gather(view, &query.keys, at).await;
             let page = self.page(view.keyspace(&self.db), query, at).await;
-            if self.is_valid(&view, at) {
+            if turns.end(&view, at) {
                 return Ok((view.revision, self.remember(query, at, page?)));
-            }
-            if self.compacted() > at {
-                // Any revision since the first turn is fresh enough. At the latest one the read would wait for newer writes,
-                // and could be overtaken again and again.
-                floor.get_or_insert(view.revision);
             }
         }
     }
@@ -292,8 +286,9 @@ impl Reader {
     /// Executes a transaction that writes nothing, at the latest revision.
     pub async fn transaction(&self, txn: &Txn) -> Result<Reply, QueryError> {
         assert!(!txn.writes(), "readers do not write");
+        let mut turns = ReadTurns::new(self);
         loop {
-            let view = self.steady().await;
+            let view = turns.view().await;
             let touched = |map: &_| Footprint::of(txn).touched(map);
             let at = view.revision;
             let view = self.gather_shards(view, touched, at).await;
@@ -305,7 +300,7 @@ impl Reader {
             check_txn(db, &view, &self.caller, txn).await?;
             let (none, slices) = (Leases::default(), Slices::taking(&self.turns));
             let planned = plan(db, None, view.clone(), &self.bounds, &none, txn, slices).await;
-            if self.is_valid(&view, oldest_read(txn, &view)) {
+            if turns.end(&view, oldest_read(txn, &view)) {
                 return Ok(planned?.reply);
             }
         }
