@@ -163,7 +163,7 @@ impl Gateway {
         Err(RequestError::Unavailable("this node is stopping".into()))
     }
 
-    /// Reads the keys of a queue. Begins again, until the deadline, if a compaction overtakes its pages.
+    /// Reads the keys of a queue.
     async fn queue(
         &self,
         name: &Bytes,
@@ -175,15 +175,8 @@ impl Gateway {
             skip_count: true,
             ..Query::of(members(name))
         };
-        while !self.remaining(context).is_zero() {
-            let read = self.query_whole(query.clone(), Consistency::Linearizable, context);
-            match read.await {
-                Err(GatewayError::Refused(Refusal::BadRevision { .. })) => {}
-                reply => return reply.map(|reply| (reply.page.kvs, reply.revision)),
-            }
-        }
-        let reason = "the queue was not read within the deadline";
-        Err(GatewayError::Unavailable(reason.into()))
+        let read = self.query_whole(query, Consistency::Linearizable, context);
+        read.await.map(|reply| (reply.page.kvs, reply.revision))
     }
 }
 

@@ -2,7 +2,8 @@
 //!
 //! The state machine answers in pages of limited size. A range is read page by page, all at the revision of the first
 //! one. Clients receive the pages one by one, or joined in one response, as most of etcd's expect. Few ranges are joined at
-//! a time; the others wait, so that the memory for them is bounded.
+//! a time; the others wait, so that the memory for them is bounded. A joined range of the present begins again if a compaction
+//! overtakes its pages, because its client has named no revision that could be compacted.
 //!
 //! A range with a limit that is too large ends early, with `more`: kube-apiserver asks for 10,000 keys whatever their size, and
 //! continues such a response. A sorted or filtered one has no such continuation, and is whole or refused.
@@ -131,23 +132,58 @@ impl Gateway {
                 false => Ok(()),
             })
         };
-        let mut joined = Vec::new();
-        let join = |kvs: Vec<KeyValue>| {
+        let join = |joined: &mut Vec<KeyValue>, kvs: Vec<KeyValue>| {
             let bytes = bytes_of(&kvs);
             joined.extend(kvs);
             bytes
         };
         let read = self.read_whole_within(query, consistency, context, grow, join);
-        let mut reply = read.await?;
+        let (mut reply, mut joined) = read.await?;
         reply.page.kvs.append(&mut joined);
         Ok(reply)
     }
 
-    /// Reads as many of these keys as `grow` permits, which is awaited with their memory in bytes. If there are several pages, their
-    /// keys go to `join` instead of the reply, which returns the memory that they take. Errors: `grow` refuses the first page, or
-    /// any page of a query without a limit.
+    /// Reads as many of these keys as `grow` permits, which is awaited with their memory in bytes. If there are several pages, `join`
+    /// collects their keys beside the reply, and returns the memory that they take. Errors: `grow` refuses the first page, or any
+    /// page of a query without a limit.
     #[doc(hidden)]
-    pub async fn read_whole_within<F: Future<Output = GatewayResult>>(
+    pub async fn read_whole_within<J: Default, F: Future<Output = GatewayResult>>(
+        &self,
+        query: Query,
+        consistency: Consistency,
+        context: &RequestContext,
+        grow: impl Fn(usize) -> F,
+        join: impl Fn(&mut J, Vec<KeyValue>) -> usize,
+    ) -> GatewayResult<(ReadReply, J)> {
+        let read = || async {
+            let mut joined = J::default();
+            let join = |kvs| join(&mut joined, kvs);
+            let read = self.join_pages(query.clone(), consistency, context, &grow, join);
+            Ok((read.await?, joined))
+        };
+        self.until_whole(&query, context, read).await
+    }
+
+    /// Repeats the read of a query of the present while compactions overtake its pages, until the deadline.
+    async fn until_whole<T, F: Future<Output = GatewayResult<T>>>(
+        &self,
+        query: &Query,
+        context: &RequestContext,
+        read: impl Fn() -> F,
+    ) -> GatewayResult<T> {
+        loop {
+            match read().await {
+                Err(GatewayError::Refused(Refusal::BadRevision { .. })) if query.revision == 0 => {}
+                result => return result,
+            }
+            if self.remaining(context).is_zero() {
+                let reason = "compactions keep overtaking the range: compact less often, or read it in pages";
+                return Err(GatewayError::Unavailable(reason.into()));
+            }
+        }
+    }
+
+    async fn join_pages<F: Future<Output = GatewayResult>>(
         &self,
         query: Query,
         consistency: Consistency,
@@ -206,12 +242,29 @@ impl Gateway {
         if query.count_only {
             return self.query(query, consistency, context).await;
         }
-        let mut selector = Selector::new(selection, &query, usize::MAX);
+        let read = || self.select_pages(&query, selection, consistency, context, &grow, &offload);
+        self.until_whole(&query, context, read).await
+    }
+
+    async fn select_pages<F, O>(
+        &self,
+        query: &Query,
+        selection: &Selection,
+        consistency: Consistency,
+        context: &RequestContext,
+        grow: impl Fn(usize) -> F,
+        offload: impl Fn(Box<dyn FnOnce() + Send>) -> O,
+    ) -> GatewayResult<ReadReply>
+    where
+        F: Future<Output = GatewayResult>,
+        O: Future<Output = GatewayResult>,
+    {
+        let mut selector = Selector::new(selection, query, usize::MAX);
         let all = Query {
             limit: 0,
             keys_only: query.keys_only && selection.sort_by != SortBy::Value,
             skip_count: true,
-            ..query
+            ..query.clone()
         };
         let mut pages = RangePages::new(all, consistency);
         let mut reply = self.query_page(&mut pages, context).await?;

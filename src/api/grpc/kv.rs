@@ -113,9 +113,12 @@ impl KvService {
                 gateway.query(read.query, consistency, &context).await
             }
             None => {
-                let join = |kvs| first_keys.add(kvs);
+                let join = EncodedKeys::add;
                 let read = gateway.read_whole_within(read.query, consistency, &context, grow, join);
-                Box::pin(read).await
+                Box::pin(read).await.map(|(reply, keys)| {
+                    first_keys = keys;
+                    reply
+                })
             }
         };
         let reply = reply.map_err(errors::of_request)?;

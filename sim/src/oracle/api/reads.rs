@@ -30,8 +30,8 @@ pub(super) struct ReadCheck<'a> {
     pub response: Option<&'a ApiResponse>,
     /// The members as the node knows them.
     pub roster: Option<&'a Roster>,
-    /// True if nodes may have raised alarms for their disks.
-    pub may_be_full: bool,
+    /// True if no fault strikes while clients work.
+    pub is_calm: bool,
     /// True if the nodes have etcd's settings.
     pub has_etcd_settings: bool,
 }
@@ -65,7 +65,7 @@ impl ReadCheck<'_> {
             .collect()
     }
 
-    /// Returns true if a compaction may have overtaken a call of several steps.
+    /// Returns true if a compaction may have overtaken the call.
     fn has_compacted(&self) -> bool {
         let reference = self.window.reference;
         reference.now().compacted() > reference.at(self.window.start.local).compacted()
@@ -102,11 +102,13 @@ impl ReadCheck<'_> {
                     may_exist.then_some(Ok(ApiResponse::MoveLeader(pb::MoveLeaderResponse {
                         header,
                     })));
+                let has_voters = |roster: &Roster| roster.membership.voters.len() > 1;
                 let error = match request.target_id {
-                    0 => refused(Code::FailedPrecondition, "unhealthy cluster"),
-                    _ => refused(Code::FailedPrecondition, "bad leader transferee"),
+                    0 if self.is_calm && self.roster.is_some_and(has_voters) => None,
+                    0 => Some(refused(Code::FailedPrecondition, "unhealthy cluster")),
+                    _ => Some(refused(Code::FailedPrecondition, "bad leader transferee")),
                 };
-                denied().into_iter().chain([error]).chain(moved).collect()
+                denied().into_iter().chain(error).chain(moved).collect()
             }
             MemberList(request) => self.members(request.linearizable),
             Status(_) => self.status(),
@@ -151,13 +153,9 @@ impl ReadCheck<'_> {
         } else {
             start.fresh
         };
-        let (reference, shown) = (window.reference, natural(self.header.0.revision));
-        // With shards an entry has several revisions, and a read may see each one that follows its start.
-        let is_inside_entry = shown > reference.at(from).revision()
-            && shown > reference.at(reference.last_index_at(shown)).revision();
+        let shown = natural(self.header.0.revision);
         // With shards, the keys of a node may be older than its users.
-        let may_lag =
-            (request.serializable || is_inside_entry) && reference.now().shards().is_some();
+        let may_lag = request.serializable && window.reference.now().shards().is_some();
         let answer = |moment: StoreMoment<'_>, caller: &Caller| {
             moment.users().check(caller, Access::Read, &query.keys)?;
             let revision = match may_lag && moment.shards().is_some() {
@@ -186,7 +184,10 @@ impl ReadCheck<'_> {
             true => self.each(from, answer),
             false => self.each_at_header(from, answer),
         };
-        if self.response.is_none() && query.keys.end != RangeEnd::Single && self.has_compacted() {
+        // A stream cannot take back the parts that it has sent.
+        let is_stream = matches!(window.facts.request, ApiRequest::RangeStream(_));
+        let has_parts = is_stream && query.keys.end != RangeEnd::Single;
+        if self.response.is_none() && has_parts && self.has_compacted() {
             expected.insert(0, Err(ExpectedError::compacted()));
         }
         expected

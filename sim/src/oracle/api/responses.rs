@@ -73,7 +73,7 @@ impl ApiOracles {
             header,
             response,
             roster,
-            may_be_full: !self.is_calm,
+            is_calm: self.is_calm,
             has_etcd_settings: self.has_etcd_settings,
         };
         if !defects.is_empty() {
