@@ -12,25 +12,16 @@ const SILENCE: Duration = Duration::from_secs(2);
 impl Node {
     /// Returns the state of the members. Before they report their loads, every disk has room.
     pub fn member_health(&self) -> MemberHealth {
-        let (node, system) = (&self.inner.node, self.system());
-        let mut health = MemberHealth {
-            active: [self.id()].into(),
-            full: &*system.low_on_space.borrow() | &system.reader.settings().alarms,
-            ..MemberHealth::default()
+        let system = self.system();
+        let down_s = |id| match self.heard_from(id) {
+            Some(silence) => (silence >= SILENCE).then_some(silence.as_secs()),
+            None => Some(self.uptime().as_secs()),
         };
-        let rebuild_after_s =
-            (system.reader).with_order(|order| order.placement().rebuild_after_s());
-        for id in system.other_members(self.id()) {
-            let silence = self.heard_from(id);
-            if silence.is_some_and(|time| time < SILENCE) {
-                health.active.insert(id);
-            } else if (1..=silence.unwrap_or(self.uptime()).as_secs())
-                .contains(&rebuild_after_s.unwrap_or(0))
-            {
-                health.lost.insert(id);
-            }
-        }
-        let loads = node.findings.loads.lock();
+        let others = system.other_members(self.id()).into_iter();
+        let others = others.map(|id| (id, down_s(id)));
+        let low_on_space = system.low_on_space.borrow().clone();
+        let mut health = MemberHealth::seen_by(self.id(), &system.reader, &low_on_space, others);
+        let loads = self.inner.node.findings.loads.lock();
         let reporting = BTreeSet::from_iter(loads.all().map(|(id, _)| id));
         if !reporting.is_empty() {
             health.active.retain(|id| reporting.contains(id));

@@ -83,7 +83,7 @@ impl Duties {
         caller: &Caller,
     ) -> RequestStep {
         match self {
-            Duties::System(system) => system.admin.execute(group, proposer, command, caller),
+            Duties::System(system) => system.administer(group, proposer, command, caller),
             Duties::Data(_) => RequestStep::Busy("shard 0 has the members"),
         }
     }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use crate::{
-    ShardSet,
+    Reader, ShardSet,
     types::{NodeId, ShardId},
 };
 
@@ -55,6 +55,31 @@ pub enum MoveObstacle {
 }
 
 impl MemberHealth {
+    /// Returns the state of the members without their loads, as a node sees it in its replica of the `system` group. Each of the
+    /// `others` comes with the seconds for which it has been down, or `None` if it is up.
+    pub fn seen_by(
+        own: NodeId,
+        system: &Reader,
+        low_on_space: &BTreeSet<NodeId>,
+        others: impl Iterator<Item = (NodeId, Option<u64>)>,
+    ) -> MemberHealth {
+        let mut health = MemberHealth {
+            active: [own].into(),
+            full: low_on_space | &system.settings().alarms,
+            ..MemberHealth::default()
+        };
+        let rebuild_after_s = system.with_order(|order| order.placement().rebuild_after_s());
+        let rebuild_after_s = rebuild_after_s.filter(|seconds| *seconds > 0);
+        for (id, down_s) in others {
+            if down_s.is_none() {
+                health.active.insert(id);
+            } else if rebuild_after_s.is_some() && down_s >= rebuild_after_s {
+                health.lost.insert(id);
+            }
+        }
+        health
+    }
+
     /// Returns the room that a new replica of a shard needs, in bytes; 0 while its size is unknown.
     pub fn needed_bytes(&self, shard: ShardId) -> u64 {
         let bytes = self.sizes.get(&shard).copied().unwrap_or(0);

@@ -69,6 +69,16 @@ impl ShardPlacement {
         planner.obstacles
     }
 
+    /// Returns the first shard that a leaving member cannot leave, with the reason.
+    pub fn obstacle_of_departure(&self, health: &MemberHealth) -> Option<(ShardId, MoveObstacle)> {
+        if self.leaving.is_empty() {
+            return None;
+        }
+        let is_left = |shard| !self.shard(shard).place.nodes.is_disjoint(&self.leaving);
+        let mut obstacles = self.obstacles(health).into_iter();
+        obstacles.find(|(shard, _)| is_left(*shard))
+    }
+
     /// Returns the members that may keep replicas. Members that are to stay learners store nothing.
     pub fn eligible(&self) -> BTreeSet<NodeId> {
         let mut nodes = &self.membership.voters - &self.leaving;

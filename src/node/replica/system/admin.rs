@@ -8,7 +8,7 @@ use crate::{
         AdminCommand, AdminError, AdminErrorKind, LeaderView, MembershipPlan, Reason, Roster, plan,
     },
     env::task::watch,
-    machine::{Caller, Command, Reader, Request},
+    machine::{Caller, Command, MoveObstacle, Reader, Request},
     node::{
         NodeOptions,
         replica::{
@@ -18,7 +18,7 @@ use crate::{
     },
     raft::{Aim, MembershipChange, MembershipError, PeerState, ReplicaStatus, TransferError},
     rpc::LeaderResult,
-    types::{LogPosition, NodeId},
+    types::{LogPosition, NodeId, ShardId},
 };
 
 /// The reason for postponing a command while the applied membership is not the last one in the log.
@@ -31,7 +31,7 @@ const VERSION_TIMEOUTS: u64 = 2;
 const SUCCESSOR_TIMEOUTS: u64 = 20;
 
 /// The state that the leader plans changes of members with.
-pub(in crate::replica) struct Admin {
+pub(super) struct Admin {
     /// Reads the applied users.
     reader: Reader,
     /// The applied membership.
@@ -71,13 +71,14 @@ impl Admin {
         (now_us < until_us).then_some(id)
     }
 
-    /// Executes the command of a caller, if this node leads, and logs it for auditors.
-    pub fn execute(
+    /// Executes the command of a caller, if this node leads, and logs it for auditors. The `obstacle` keeps a leaving member in a shard.
+    pub(super) fn execute(
         &mut self,
         group: &mut RaftGroup,
         proposer: &mut Proposer,
         command: AdminCommand,
         caller: &Caller,
+        obstacle: Option<(ShardId, MoveObstacle)>,
     ) -> RequestStep {
         if !group.is_leader() {
             return RequestStep::NotLeader(group.raft.leader());
@@ -106,7 +107,7 @@ impl Admin {
                 RequestStep::Busy("the member has to become a voter of shard 0 first")
             }
             AdminCommand::Lead(to) => transfer_leadership(group, to),
-            command => self.change_membership(group, proposer, command),
+            command => self.change_membership(group, proposer, command, obstacle),
         };
         match &step {
             RequestStep::Settled(LeaderResult::Rejected(_)) if *caller == Caller::Cluster => {}
@@ -135,6 +136,7 @@ impl Admin {
         group: &mut RaftGroup,
         proposer: &mut Proposer,
         command: AdminCommand,
+        obstacle: Option<(ShardId, MoveObstacle)>,
     ) -> RequestStep {
         let status = group.raft.status();
         if !self.roster_is_latest(group, &status) {
@@ -166,9 +168,9 @@ impl Admin {
         if !removed.iter().all(|id| group.can_do_without(*id)) {
             return RequestStep::Settled(LeaderResult::NotDone(Reason::UnansweredPoll));
         }
-        if let Some(reason) = self
-            .departures
-            .delays(group, proposer, removed, &view.active)
+        if let Some(reason) =
+            self.departures
+                .delays(group, proposer, removed, &view.active, obstacle)
         {
             return RequestStep::Settled(LeaderResult::NotDone(reason));
         }

@@ -32,8 +32,6 @@ pub(super) struct Departures {
     /// The number of ticks since the present departure was asked for, and since a shard has moved for it.
     unasked_ticks: u32,
     still_ticks: u32,
-    /// A shard that the leaving members cannot leave, with the reason.
-    pub obstacle: Option<(ShardId, MoveObstacle)>,
 }
 
 impl Departures {
@@ -44,18 +42,18 @@ impl Departures {
             proposed: 0,
             unasked_ticks: 0,
             still_ticks: 0,
-            obstacle: None,
         }
     }
 
     /// Returns the reason why these members cannot be removed yet, and has them leave the shards. `None` if they can.
-    /// The `active` members have lately answered this leader.
+    /// The `active` members have lately answered this leader. The `obstacle` names a shard that the leaving ones cannot leave.
     pub fn delays(
         &mut self,
         group: &mut RaftGroup,
         proposer: &mut Proposer,
         mut removed: BTreeSet<NodeId>,
         active: &BTreeSet<NodeId>,
+        obstacle: Option<(ShardId, MoveObstacle)>,
     ) -> Option<Reason> {
         if removed.is_empty() {
             return None;
@@ -89,9 +87,7 @@ impl Departures {
         if is_applied && !are_leaving {
             self.propose(group, proposer, removed);
         }
-        if let Some((ShardId(shard), obstacle)) =
-            self.obstacle.filter(|_| are_leaving && !have_left)
-        {
+        if let Some((ShardId(shard), obstacle)) = obstacle.filter(|_| are_leaving && !have_left) {
             let remedy = obstacle.remedy();
             let reason = format!(
                 "the member's replica of shard {shard} cannot move, because {obstacle}: {remedy}, and repeat the request"

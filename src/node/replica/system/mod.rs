@@ -28,16 +28,16 @@ use super::{
     space::ClusterSpace,
 };
 use crate::{
-    cluster::Roster,
+    cluster::{AdminCommand, Roster},
     env::task::{select, watch},
-    machine::{ClientTxn, LeaseChange, Machine, Reader, ShardOrder, SlotMap},
+    machine::{Caller, ClientTxn, LeaseChange, Machine, Reader, ShardOrder, SlotMap},
     node::replica::resources::NodeResources,
     raft::Notice,
 };
 
 /// The state of these duties in one replica.
 pub(super) struct SystemDuties {
-    pub admin: Admin,
+    admin: Admin,
     timers: LeaseTimers,
     pub lease_requests: LeaseRequests,
     pub upkeep: Upkeep,
@@ -92,11 +92,21 @@ impl SystemDuties {
         if self.reader.phase().may_have_shards() {
             self.placer
                 .tick(group, proposer, self.admin.successor(group.now_us()));
-            self.admin.departures.obstacle = self.placer.obstacle;
         }
         if self.is_sharded() {
             self.reader.tick_watches(group.limits.election_ticks);
         }
+    }
+
+    /// Executes the administrative command of a caller, if this replica leads.
+    pub fn administer(
+        &mut self,
+        group: &mut RaftGroup,
+        proposer: &mut Proposer,
+        command: AdminCommand,
+        caller: &Caller,
+    ) -> RequestStep {
+        (self.admin).execute(group, proposer, command, caller, self.placer.obstacle)
     }
 
     /// Waits until there is work for [`Self::before_ready`]. May be cancelled.

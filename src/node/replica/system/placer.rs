@@ -82,15 +82,7 @@ impl Placer {
         let Some(placement) = placement.flatten() else {
             return;
         };
-        let is_left = |shard| {
-            !placement
-                .shard(shard)
-                .place
-                .nodes
-                .is_disjoint(placement.leaving())
-        };
-        self.obstacle =
-            (placement.obstacles(&health).into_iter()).find(|(shard, _)| is_left(*shard));
+        self.obstacle = placement.obstacle_of_departure(&health);
         let Some(change) = placement.plan(&health) else {
             self.at_rest = (placement.is_settled()).then_some((placement.version(), health));
             return;
@@ -173,22 +165,16 @@ impl Placer {
             let ticks = self.silent_ticks.entry(*id).or_default();
             *ticks = if follower.active { 0 } else { *ticks + 1 };
         }
-        let rebuild_after_s = (self.reader).with_order(|order| order.placement().rebuild_after_s());
-        let mut health = MemberHealth {
-            active: [group.outbox.node].into(),
-            full: &*self.low_on_space.borrow() | &self.reader.settings().alarms,
-            system_leader: Some(group.outbox.node),
-            are_copying: self.reader.with_order(|order| order.next_map().is_some()) == Some(true),
-            ..MemberHealth::default()
+        let own = group.outbox.node;
+        let down_s = |ticks: usize| {
+            (ticks >= ticks_max).then(|| ticks as u64 * group.limits.tick_ms / 1_000)
         };
-        for (id, ticks) in &self.silent_ticks {
-            let silent_s = *ticks as u64 * group.limits.tick_ms / 1_000;
-            if *ticks < ticks_max {
-                health.active.insert(*id);
-            } else if rebuild_after_s.is_some_and(|after_s| (1..=silent_s).contains(&after_s)) {
-                health.lost.insert(*id);
-            }
-        }
+        let others = (self.silent_ticks.iter()).map(|(id, ticks)| (*id, down_s(*ticks)));
+        let mut health = MemberHealth {
+            system_leader: Some(own),
+            are_copying: self.reader.with_order(|order| order.next_map().is_some()) == Some(true),
+            ..MemberHealth::seen_by(own, &self.reader, &self.low_on_space.borrow(), others)
+        };
         if self.reader.cluster_version() >= since::LOAD_REPORTS {
             group.findings.loads.lock().complete(&mut health);
         }
