@@ -70,7 +70,8 @@ impl Allocator {
                 _ => rare::probe("shards shared an allocation"),
             }
             let system = system.get();
-            let committed = pin!(commit(&system, requests.clone(), &clock));
+            let counts = Vec::from_iter(requests.iter().map(|request| request.count));
+            let committed = pin!(commit(&system, requests, &clock));
             let allocated = select! {
                 biased;
                 allocated = committed => allocated,
@@ -79,10 +80,10 @@ impl Allocator {
             let Some((index, mut last)) = allocated else {
                 continue;
             };
-            for (request, waiter) in requests.iter().zip(waiters).rev() {
+            for (count, waiter) in counts.into_iter().zip(waiters).rev() {
                 // The leader may have given up. Its revisions are abandoned then.
                 let _ = waiter.send((index, last));
-                last -= Revision::from(request.count);
+                last -= Revision::from(count);
             }
         }
     }
