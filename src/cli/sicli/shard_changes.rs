@@ -121,7 +121,8 @@ impl<'a> ShardChange<'a> {
         mut map: ShardMap,
         has_ended: impl Fn(&ShardMap) -> bool,
     ) -> Result<ShardMap, CommandError> {
-        let (mut leaderless_polls, mut still_polls) = (0, 0);
+        let mut leaderless_polls = 0;
+        let mut still_polls = 0;
         while !has_ended(&map) {
             let is_needed = |it: &&Shard| self.is_split || is_moving(it);
             let stuck = map
@@ -181,7 +182,8 @@ impl<'a> ShardChange<'a> {
     }
 
     fn lacks_leader(&self, shard: &Shard) -> CommandError {
-        let (id, voters) = (shard.id, id_list(&shard.voters));
+        let id = shard.id;
+        let voters = id_list(&shard.voters);
         CommandError::unknown(if self.is_split {
             format!(
                 "shard {id} has no leader, so the split waits: start a majority of the members {voters}, and it continues; or end it with `sicli shard cancel`"

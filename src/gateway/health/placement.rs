@@ -71,7 +71,8 @@ impl HealthFacts {
     }
 
     fn of_slow(&self, id: NodeId, delay: Duration) -> HealthFinding {
-        let (name, ms) = (self.name(id), delay.as_millis());
+        let name = self.name(id);
+        let ms = delay.as_millis();
         let cause = format!(
             "{name} has lately been much slower than the others, and gives up the shards that it leads; a commit there now takes {ms} ms"
         );

@@ -19,7 +19,8 @@ fn rounded(bytes: u64) -> u64 {
 impl Sharding {
     /// Sends the reports, if they are due.
     pub(super) fn report_load(&self, transport: &dyn Transport) {
-        let (node, own) = (&self.node, self.id());
+        let node = &self.node;
+        let own = self.id();
         let now_us = node.clock.now_us();
         if !node.findings.loads.lock().is_report_due(now_us) {
             return;

@@ -230,7 +230,8 @@ impl Sequencer {
             count,
             applied: self.reader.revision(),
         };
-        let (system, allocator) = (self.system.clone(), self.allocator.clone());
+        let system = self.system.clone();
+        let allocator = self.allocator.clone();
         let above = system.reader.with_order(ShardOrder::revision).unwrap_or(0);
         let answered_us = Arc::new(OnceLock::new());
         let (clock, answer) = (group.clock.clone(), answered_us.clone());

@@ -211,8 +211,10 @@ impl Coordinator {
 
     /// Takes the first waiting transactions.
     fn next_batch(&mut self, group: &RaftGroup, map: &SlotMap) -> (Vec<ClientTxn>, Vec<Waiter>) {
-        let (mut txns, mut waiters) = (Vec::new(), Vec::new());
-        let (mut ranges, mut bytes) = (0, 0);
+        let mut txns = Vec::new();
+        let mut waiters = Vec::new();
+        let mut ranges = 0;
+        let mut bytes = 0;
         while txns.len() < rare::bound("transactions of a batch", BATCH_TXNS_MAX, 1)
             && ranges < rare::bound("ranges of a batch", BATCH_RANGES_MAX, 1)
             && bytes < BATCH_BYTES

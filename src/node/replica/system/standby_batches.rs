@@ -61,7 +61,8 @@ impl StandbyBatches {
             return;
         }
         let interval = rare::interval("the batches of a standby", INTERVAL_MAX, INTERVAL_MAX / 5);
-        let (now_us, commit) = (group.now_us(), group.raft.commit());
+        let now_us = group.now_us();
+        let commit = group.raft.commit();
         let is_urgent = has_directives();
         let mut held = Vec::new();
         for id in membership.standbys() {
