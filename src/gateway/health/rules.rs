@@ -104,7 +104,12 @@ impl HealthFacts {
             remedy += &format!("; if it is gone for good, {}", self.succession(member));
         }
         let finding = HealthFinding::new(FindingKind::MemberSilent, cause, remedy);
-        Some(finding.on(member.id).lasting(time))
+        let finding = finding.on(member.id);
+        // The silence of one that has never started is only the uptime of this node.
+        Some(match member.has_started {
+            true => finding.lasting(time),
+            false => finding,
+        })
     }
 
     /// Returns the way to do without a member. A voter is replaced, because its removal would cost a tolerated failure.
@@ -137,8 +142,10 @@ impl HealthFacts {
     fn of_alarms(&self) -> impl Iterator<Item = HealthFinding> {
         let corrupt = self.corrupt.iter().map(|id| {
             let cause = match id.0 {
-                0 => "the alarm CORRUPT is active: replicas differ, or a shard has lost writes"
-                    .to_owned(),
+                0 => {
+                    "the alarm CORRUPT is active: replicas differ, or a shard may have lost writes"
+                        .to_owned()
+                }
                 _ => format!(
                     "the alarm CORRUPT is active: the state of {} was wrong",
                     self.name(*id)
