@@ -281,9 +281,12 @@ impl Client {
     }
 
     fn conclude(&self, state: &CallState) -> ClientError {
-        let failures = state.failures.iter();
-        let failures = failures
-            .map(|(index, reason)| format!("{}: {reason}", self.connections.address(*index)));
+        let failures = Vec::from_iter(&state.failures);
+        // Endpoints that have passed on the same answer of their leader share it.
+        let failures = failures.chunk_by(|a, b| a.1 == b.1).map(|same| {
+            let endpoints = same.iter().map(|(at, _)| self.connections.address(**at));
+            format!("{}: {}", Vec::from_iter(endpoints).join(", "), same[0].1)
+        });
         let failures = failures.collect::<Vec<_>>().join("; ");
         // The error states the outcome of the whole call. A server states that of one attempt.
         let failures = failures.replace("the outcome is unknown: ", "");
