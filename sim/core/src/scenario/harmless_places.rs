@@ -30,6 +30,10 @@ const NOTICE: Duration = Duration::from_secs(3);
 /// The rooms of small disks, in halves of the largest shard.
 const ROOM_HALVES: [u64; 6] = [1, 2, 3, 4, 6, 100];
 
+/// The share of runs with small disks, and the share of those in which one disk has room for one shard and the others for none.
+const SMALL_DISKS: f64 = 0.7;
+const ONE_PLACE: f64 = 0.4;
+
 /// The delay beyond any multiple of the usual one from which on a node must count as slow, in microseconds.
 const SLOW_MARGIN_US: u64 = 100_000;
 
@@ -51,18 +55,28 @@ impl Judge {
             && servers.all(|it| it.cluster_version(SHARD) >= since::LOAD_REPORTS)
     }
 
-    /// Draws the sizes of the disks of these nodes, in half of the runs.
+    /// Draws the sizes of the disks of these nodes, in a share of the runs.
     pub(super) async fn draw_small_disks(
         &self,
         nodes: &[NodeId],
         rng: &mut Rng,
     ) -> Option<SmallDisks> {
-        if !self.has_load_reports() || rng.chance(0.5) {
+        if !self.has_load_reports() || !rng.chance(SMALL_DISKS) {
             return None;
         }
         let sizes = self.shard_sizes();
         let largest = sizes.values().copied().max()?;
-        let room = |node: &NodeId| (*node, largest * *rng.pick(&ROOM_HALVES) / 2);
+        // Most rebuilds compete for the node with the fewest replicas.
+        let emptiest = (nodes.iter()).min_by_key(|node| self.replicas_on(&[**node].into()).len());
+        let has_one_place = rng.chance(ONE_PLACE);
+        let room = |node: &NodeId| {
+            let halves = match has_one_place {
+                true if Some(node) == emptiest => 3,
+                true => 1,
+                false => *rng.pick(&ROOM_HALVES),
+            };
+            (*node, largest * halves / 2)
+        };
         let mut disks = SmallDisks {
             rooms: nodes.iter().map(room).collect(),
             sizes,
@@ -119,10 +133,8 @@ impl Judge {
             if !disks.counted.insert((shard, node)) {
                 continue;
             }
-            let (room, bytes) = (
-                disks.rooms[&node],
-                disks.sizes.get(&shard).copied().unwrap_or(0),
-            );
+            let room = disks.rooms[&node];
+            let bytes = disks.sizes.get(&shard).copied().unwrap_or(0);
             let Some(left) = room.checked_sub(bytes) else {
                 let what = format!(
                     "{node} gets a replica of {shard} with {bytes} bytes, and has only {room} beside its reserve"

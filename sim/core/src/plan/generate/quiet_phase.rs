@@ -14,6 +14,9 @@ const OUTAGE: f64 = 0.15;
 /// The share of the other runs with shards and spare nodes in which one stays dead.
 const DEAD_NODE: f64 = 0.5;
 
+/// The share of those with more shards than nodes, so that several rebuilds have the same target.
+const MANY_REBUILDS: f64 = 0.4;
+
 /// The share of runs with idle hours.
 const IDLE: f64 = 0.08;
 
@@ -57,7 +60,12 @@ pub(super) fn choose(plan: &mut Plan, rng: &mut Rng) -> Option<OutageKind> {
         (true, _) => Some(OutageKind::Link),
         (_, true) => Some(OutageKind::Shard),
         // A rebuild needs a node without the shard.
-        _ if plan.nodes >= 4 && plan.shards > 1 && rng.chance(DEAD_NODE) => Some(OutageKind::Node),
+        _ if plan.nodes >= 4 && plan.shards > 1 && rng.chance(DEAD_NODE) => {
+            if rng.chance(MANY_REBUILDS) {
+                plan.shards = plan.shards.max(plan.nodes as u32 + 2);
+            }
+            Some(OutageKind::Node)
+        }
         _ if plan.nodes >= 4 && plan.shards > 1 && rng.chance(SCARCE_SPACE) => {
             Some(OutageKind::Space)
         }
