@@ -1,7 +1,8 @@
 //! A data shard that loses its majority for good, and the survivors of a whole cluster.
 //!
 //! One replica, the *survivor*, misses a write. Then the two others die. After the operator's command the shard has all earlier keys,
-//! lacks that write, and agrees with the system group. That stays so when the dead nodes return with their former replicas.
+//! lacks that write, and agrees with the system group. That stays so when the dead nodes return with their former replicas. The
+//! command must have warned of the loss.
 //!
 //! In some runs the cluster is split further instead, and its disks must yield all keys at the moment at which the new shards take over.
 
@@ -10,8 +11,8 @@ use std::{collections::BTreeSet, time::Duration};
 use bytes::Bytes;
 use sisyphus::{
     gateway::{Gateway, GatewayError, PlacementCommand, SHARD},
-    machine::{KeyRange, Query, SnapshotAudit},
-    node::read_survivors,
+    machine::{KeyRange, Op, Query, ShardOrder, SnapshotAudit, Txn},
+    node::{Node, read_survivors},
     types::{NodeId, Revision, ShardId},
 };
 use tokio::time::sleep;
@@ -56,12 +57,29 @@ impl Judge {
             return Ok(());
         }
         let survivor = holders.swap_remove(rng.below(VOTERS as u64) as usize);
-        let [kept, lost] = self.keys_in(shard, "%lost");
+        let [kept, lost, other] = self.keys_in(shard, "%lost");
         self.insist_on_put(survivor, &kept).await?;
         self.await_voters(survivor, |voters| voters.len() == VOTERS)
             .await?;
         world.nemesis.cut_shard(NO_FAULT, shard, &[survivor]);
-        self.insist_on_put(holders[0], &lost).await?;
+        // A write to one slot gets its revision by an allocation, and one to two slots by a reservation.
+        let keys = [lost.clone(), other].into_iter();
+        let puts = keys.map(|key| Op::put(key, "missed".into()));
+        let missed = Txn {
+            success: puts.take(rng.between(1, 2) as usize).collect(),
+            ..Txn::default()
+        };
+        let what = format!("{shard} takes no write without {survivor}");
+        self.owe_txn(holders[0], &missed, &what).await?;
+        // Until then the survivor would get a transaction from the system group.
+        let is_retired = |server: Node| {
+            let has_none = |order: &ShardOrder| order.directive_after(shard, 0).is_none();
+            (server.stale(SHARD)).is_ok_and(|system| system.with_order(has_none) == Some(true))
+        };
+        let what = format!("{shard} does not report its directives as applied");
+        world
+            .await_owed(world.deadline(), what, || world.servers().all(is_retired))
+            .await?;
         self.switch_off(&holders[..1]);
         let is_replaced =
             |voters: &BTreeSet<NodeId>| voters.len() == VOTERS && !voters.contains(&holders[0]);
@@ -73,7 +91,13 @@ impl Judge {
         }
 
         let living = Vec::from_iter(nodes.iter().copied().filter(|it| !holders.contains(it)));
-        let revision = self.recover_shard(*rng.pick(&living), shard).await?;
+        let asked = *rng.pick(&living);
+        let plan = move |gateway: Gateway, context| async move {
+            gateway.recover_shard(shard, None, false, &context).await
+        };
+        let what = format!("the recovery of {shard} cannot be planned");
+        let planned = self.owe(asked, &what, plan).await?;
+        let revision = self.recover_shard(asked, shard).await?;
         if rng.chance(0.3) {
             world.restart(&[survivor]);
         }
@@ -85,6 +109,11 @@ impl Judge {
         }
         holders.iter().for_each(|node| world.release(*node));
         self.check_keys(nodes, &mut counts).await?;
+        if counts[1].1 == Some(0) && planned.kept >= planned.assigned {
+            let what =
+                format!("the recovery of {shard} has lost a write, and did not warn of that");
+            return Err(Violation::new("QUAR", what));
+        }
         if !world.falsifier.has_corruption_alarm(survivor) {
             return Err(Violation::new(
                 "QUAR",
