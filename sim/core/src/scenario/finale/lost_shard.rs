@@ -62,6 +62,10 @@ impl Judge {
         self.await_voters(survivor, |voters| voters.len() == VOTERS)
             .await?;
         world.nemesis.cut_shard(NO_FAULT, shard, &[survivor]);
+        // As a leader it would append a transaction of the system group to its own log.
+        let is_deposed = || world.servers().all(|it| it.leader(shard) != Some(survivor));
+        let what = format!("{survivor} is cut off, and keeps leading {shard}");
+        world.await_owed(world.deadline(), what, is_deposed).await?;
         // A write to one slot gets its revision by an allocation, and one to two slots by a reservation.
         let keys = [lost.clone(), other].into_iter();
         let puts = keys.map(|key| Op::put(key, "missed".into()));
