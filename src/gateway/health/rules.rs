@@ -161,8 +161,9 @@ impl HealthFacts {
     /// An alarm that was raised by hand stops all puts. That of a disk stops them if a shard needs the disk for its majority.
     fn of_space_alarm(&self, id: NodeId) -> HealthFinding {
         let has_space = |id| !self.full.contains(&id) && self.silent_for(id).is_none();
-        let mut groups = self.shards.iter().map(|it| &it.membership);
-        let is_needed = groups.any(|it| it.is_voter(id) && !it.has_quorum(has_space));
+        let needs_disk =
+            |it: &&ShardFacts| it.membership.is_voter(id) && !it.membership.has_quorum(has_space);
+        let short = Vec::from_iter(self.shards.iter().filter(needs_disk).map(|it| it.id));
         let is_by_hand = self.full_by_hand.contains(&id);
         let cause = match id.0 {
             0 => "the alarm NOSPACE is active for all members".to_owned(),
@@ -173,10 +174,16 @@ impl HealthFacts {
             false => FREE_SPACE,
         };
         let mut finding = HealthFinding::new(FindingKind::NoSpace, cause, remedy).on(id);
-        if is_by_hand || is_needed {
-            finding.severity = Severity::Critical;
-            finding.cause += ", and puts are refused";
-        }
+        let refused = match short[..] {
+            _ if is_by_hand => "puts",
+            [] => return finding,
+            // With data shards, no other puts pass through the log of the system group.
+            [SHARD] if self.shards.len() > 1 => "transactions with puts to several slots",
+            _ if self.shards.len() > 1 => "puts to some shards",
+            _ => "puts",
+        };
+        finding.severity = Severity::Critical;
+        finding.cause += &format!(", and {refused} are refused");
         finding
     }
 

@@ -163,6 +163,27 @@ fn a_node_says_what_it_cannot_know() {
 }
 
 #[test]
+fn a_space_alarm_names_the_writes_that_are_refused() {
+    let cause = |down: &[u64], full| {
+        let mut facts = five_nodes(down);
+        facts.full.insert(NodeId(full));
+        let report = facts.judge();
+        report.of_kind(NoSpace).next().unwrap().cause.clone()
+    };
+    assert!(cause(&[], 3).ends_with("node-3"));
+    assert!(cause(&[4], 3).ends_with("puts to some shards are refused"));
+    assert!(cause(&[2, 3], 1).ends_with("puts to several slots are refused"));
+}
+
+#[test]
+fn a_member_that_has_never_started_has_no_time_of_silence() {
+    let mut facts = five_nodes(&[2]);
+    assert_eq!(facts.judge().findings[0].for_seconds, Some(60));
+    facts.members[1].has_started = false;
+    assert_eq!(facts.judge().findings[0].for_seconds, None);
+}
+
+#[test]
 fn alarms_and_a_filling_disk_are_findings() {
     let mut facts = five_nodes(&[]);
     facts.corrupt.insert(NodeId(0));
