@@ -388,6 +388,18 @@ async fn unreachable_endpoints_are_reported_and_the_request_has_no_effect() {
     assert!(error.to_string().contains(&gone), "{error}");
 }
 
+#[tokio::test]
+async fn endpoints_with_the_same_failure_share_its_text() {
+    let listeners = [listen().await, listen().await];
+    let gone = listeners.map(|(_, address)| address);
+    let connections = Connections::new(&gone).unwrap();
+    let timeout = Duration::from_secs(1);
+    let mut client = Client::new(connections, timeout, Clock::system(), Rng::new(1));
+    let error = client.put(key(), key()).await.unwrap_err().to_string();
+    assert!(error.starts_with(&gone.join(", ")), "{error}");
+    assert_eq!(error.matches("refused").count(), 1, "{error}");
+}
+
 #[test]
 fn endpoints_are_validated() {
     let check = |text: &str| Connections::new(&[text.to_owned()]).map(|c| c.address(0).to_owned());

@@ -106,7 +106,8 @@ pub(super) fn with_remedy(mut error: CommandError) -> CommandError {
     let is_named = |kind: &&ErrorKind| kind.texts.iter().any(|it| error.message.contains(it));
     // Any other negative result may quote a key.
     let is_of_cluster = error.code >= USAGE || error.message.contains("rejected the request");
-    if let Some(kind) = KINDS.iter().find(is_named).filter(|_| is_of_cluster) {
+    let lacks_remedy = is_of_cluster && !error.message.contains("`sicli cluster health`");
+    if let Some(kind) = KINDS.iter().find(is_named).filter(|_| lacks_remedy) {
         error.message = format!("{}; {}", error.message, kind.remedy);
         if kind.is_usage {
             error.code = error.code.min(USAGE);
@@ -128,5 +129,7 @@ mod tests {
         assert!(alone.code == UNKNOWN && alone.message.ends_with("nodes are missing"));
         let file = "backups: Permission denied (os error 13)";
         assert_eq!(explained(file).message, file);
+        let advised = "a:1: request timed out (see `sicli cluster health`)";
+        assert_eq!(explained(advised).message, advised);
     }
 }

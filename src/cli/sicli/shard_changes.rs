@@ -78,7 +78,7 @@ pub(super) async fn move_replica(
     match shard(&map).is_some_and(|it| it.voters.contains(&asked.to)) {
         true => Ok(map),
         false => Err(CommandError::unknown(format!(
-            "the move was given up, because member {} is down or leaving: see `sicli shard list`",
+            "the move was given up, because member {} is down, full or leaving: see `sicli shard list`, and repeat the command",
             format_id(asked.to)
         ))),
     }

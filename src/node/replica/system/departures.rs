@@ -90,7 +90,7 @@ impl Departures {
         if let Some((ShardId(shard), obstacle)) = obstacle.filter(|_| are_leaving && !have_left) {
             let remedy = obstacle.remedy();
             let reason = format!(
-                "the member's replica of shard {shard} cannot move, because {obstacle}: {remedy}, and repeat the request"
+                "the member's replica of shard {shard} cannot move, because {obstacle}: {remedy}, see `sicli shard list` and `sicli cluster health`, and repeat the request"
             );
             return Some(reason.into());
         }
