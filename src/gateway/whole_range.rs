@@ -294,9 +294,12 @@ impl Gateway {
     async fn room_to_join(&self, context: &RequestContext) -> GatewayResult<OwnedSemaphorePermit> {
         let room = async {
             let room = self.whole_ranges.0.clone().acquire_owned().await;
+            let tick = Duration::from_millis(self.limits.tick_ms);
+            if rare::buggify("wait for room to join a range") {
+                self.clock.sleep(4 * tick).await;
+            }
             // Joined ranges outgrow the memory that their first pages have reserved.
             while self.admission.budget().is_overdrawn() {
-                let tick = Duration::from_millis(self.limits.tick_ms);
                 self.clock.sleep(tick).await;
             }
             room.expect("the semaphore is never closed")
