@@ -13,6 +13,8 @@ use crate::{
     types::{NodeId, ShardId},
 };
 
+mod alarms;
+
 const NOW_S: u64 = 1_000_000_000;
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -108,19 +110,6 @@ fn a_majority_without_a_leader_is_told_to_start_the_others() {
 }
 
 #[test]
-fn failing_writes_beside_the_alarm_of_a_shard_name_its_remedy() {
-    let mut facts = five_nodes(&[]);
-    facts.shards[1].failing = MINUTE;
-    let is_advised = |facts: &HealthFacts| {
-        let findings = facts.judge().findings;
-        (findings.iter()).any(|it| it.remedy.contains("`sicli shard reconcile`"))
-    };
-    assert!(!is_advised(&facts));
-    facts.corrupt.insert(NodeId(0));
-    assert!(is_advised(&facts));
-}
-
-#[test]
 fn a_leader_that_answers_outweighs_silent_voters() {
     let mut facts = five_nodes(&[3, 4]);
     facts.shards[1].leader = LeaderKnowledge::Present;
@@ -163,41 +152,11 @@ fn a_node_says_what_it_cannot_know() {
 }
 
 #[test]
-fn a_space_alarm_names_the_writes_that_are_refused() {
-    let cause = |down: &[u64], full| {
-        let mut facts = five_nodes(down);
-        facts.full.insert(NodeId(full));
-        let report = facts.judge();
-        report.of_kind(NoSpace).next().unwrap().cause.clone()
-    };
-    assert!(cause(&[], 3).ends_with("node-3"));
-    assert!(cause(&[4], 3).ends_with("puts to some shards are refused"));
-    assert!(cause(&[2, 3], 1).ends_with("puts to several slots are refused"));
-}
-
-#[test]
 fn a_member_that_has_never_started_has_no_time_of_silence() {
     let mut facts = five_nodes(&[2]);
     assert_eq!(facts.judge().findings[0].for_seconds, Some(60));
     facts.members[1].has_started = false;
     assert_eq!(facts.judge().findings[0].for_seconds, None);
-}
-
-#[test]
-fn alarms_and_a_filling_disk_are_findings() {
-    let mut facts = five_nodes(&[]);
-    facts.corrupt.insert(NodeId(0));
-    facts.full.insert(NodeId(2));
-    facts.disk.reserve_bytes = 100;
-    facts.disk.free_bytes = Some(199);
-    assert_eq!(
-        found(&facts),
-        [
-            (Corrupt, None, None),
-            (NoSpace, Some(2), None),
-            (DiskFilling, Some(1), None)
-        ]
-    );
 }
 
 #[test]
