@@ -104,6 +104,8 @@ pub mod since {
     pub const PREVIOUS_VALUES: u32 = 6;
     /// The system group knows the last revision at which each shard may have been written.
     pub const WRITE_MARKS: u32 = 6;
+    /// Shards can be reconciled while those of a further split are being founded.
+    pub const RECONCILED_SPLITS: u32 = 6;
 }
 
 /// Returns the newest cluster version that these members permit.

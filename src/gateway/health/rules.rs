@@ -65,7 +65,9 @@ impl HealthFacts {
                 findings.extend(self.of_placement());
                 findings.extend(self.of_elections());
                 findings.extend(self.of_even_voters());
-                if !findings.iter().any(HealthFinding::explains_failed_writes) {
+                // A shard that disagrees may be the reason why its children have no leaders.
+                let is_explained = findings.iter().any(HealthFinding::explains_failed_writes);
+                if !is_explained || self.may_disagree() {
                     findings.extend(self.shards.iter().filter_map(|it| self.of_writes(it)));
                 }
                 report.unknown = self.unknown();
@@ -206,6 +208,11 @@ impl HealthFacts {
         }
     }
 
+    /// Returns true while the alarm is active that a shard raises if it disagrees with the system group.
+    fn may_disagree(&self) -> bool {
+        self.shards.len() > 1 && self.corrupt.contains(&NodeId(0))
+    }
+
     fn has_system_majority(&self) -> bool {
         (self.shards.iter()).any(|it| it.id == SHARD && self.quorum(it).spare >= 0)
     }
@@ -299,14 +306,12 @@ impl HealthFacts {
         };
         let is_damaged = shard.own.as_ref().is_some_and(|it| it.damage.is_some());
         let lacks_successor = stuck.is_some() && is_damaged && shard.membership.voters.len() > 2;
-        // A shard that disagrees with the system group raises this alarm.
-        let may_disagree = self.shards.len() > 1 && self.corrupt.contains(&NodeId(0));
         let remedy = if lacks_successor {
             format!(
                 "its state is damaged, and it finds no successor: stop {own}, and the others continue without the writes \
                  that only it has"
             )
-        } else if may_disagree {
+        } else if self.may_disagree() {
             "if the log of a node advises it, run `sicli shard reconcile`: see \
              docs/recovery.md#shards-that-disagree-with-shard-0"
                 .to_owned()

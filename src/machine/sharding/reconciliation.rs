@@ -7,19 +7,23 @@
 //! The history before that revision is compacted. It may lack writes that clients have seen, so their watches must end. A
 //! transaction that one shard has lost stays in the others.
 //!
+//! A parent that disagrees cannot found the shards of a further split. It then gets their map with the common state, and they begin
+//! just below the reconciliation, which each applies to its own keys.
+//!
 //! ```text
-//! common state   cluster version varint | has deadlines u8 | leases | settings | slot map
+//! common state   cluster version varint | has deadlines u8 | leases | settings | slot map | 1 u8, only while a split hands over
 //! ```
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{ShardRole, SlotMap, command::flag, system::IS_BEING_SPLIT};
+use super::{ShardOrder, ShardRole, SlotMap, command::flag, system::IS_BEING_SPLIT};
 use crate::{
     ClusterSettings, Machine, MachineError,
     codec::{DecodeError, Decoder, put_varint},
     lease::leases::Leases,
+    since,
     state::State,
     types::{NodeId, ShardId},
 };
@@ -30,16 +34,19 @@ pub(super) struct CommonState {
     leases: Leases,
     settings: ClusterSettings,
     map: SlotMap,
+    /// True if the shards of the last split still depend on their parents.
+    is_handing_over: bool,
 }
 
 impl CommonState {
-    fn encode(state: &State, map: &SlotMap) -> Bytes {
+    fn encode(state: &State, order: &ShardOrder) -> Bytes {
         let mut out = Vec::new();
         put_varint(&mut out, state.version.into());
         out.push(state.leases.has_deadlines.into());
         state.leases.encode(&mut out);
         state.settings.encode(&mut out);
-        map.encode(&mut out);
+        order.map().encode(&mut out);
+        out.extend(order.is_handing_over().then_some(1));
         out.into()
     }
 
@@ -54,12 +61,14 @@ impl CommonState {
         leases.has_deadlines = has_deadlines;
         let settings = ClusterSettings::decode(input)?;
         let map = SlotMap::decode(input)?;
+        let is_handing_over = input.remaining() > 0 && flag(input)?;
         decoder.finish()?;
         Ok(CommonState {
             version,
             leases,
             settings,
             map,
+            is_handing_over,
         })
     }
 }
@@ -68,10 +77,11 @@ impl Machine {
     /// Queues the directive in the system group. Errors: the reason why that is not possible now.
     pub(super) fn begin_reconciliation(&mut self) -> Result<(), &'static str> {
         let order = self.state.role.order().ok_or("the cluster has one shard")?;
-        if !order.has_founded_shards() {
+        let may_found = order.is_handing_over() && self.state.version >= since::RECONCILED_SPLITS;
+        if !order.has_founded_shards() && !may_found {
             return Err(IS_BEING_SPLIT);
         }
-        let common = CommonState::encode(&self.state, order.map());
+        let common = CommonState::encode(&self.state, order);
         self.change_directives(|order| order.reconcile(common.clone()));
         self.compact_all();
         Ok(())
@@ -84,12 +94,11 @@ impl Machine {
         survivor: NodeId,
         epoch: u32,
     ) -> Result<(), &'static str> {
-        let placement = self
-            .state
-            .role
-            .order()
-            .expect("the shard exists")
-            .placement();
+        let order = self.state.role.order().expect("the shard exists");
+        if !order.has_founded_shards() {
+            return Err(IS_BEING_SPLIT);
+        }
+        let placement = order.placement();
         if epoch != placement.shard(shard).epoch_number() + 1
             || !placement.membership().contains(survivor)
         {
@@ -112,14 +121,13 @@ impl Machine {
         if !common.map.history().any(|map| map == own) {
             return Ok(false);
         }
+        let has_map = *own == common.map;
         let state_before = self.encode_state_before();
         self.raise_version(common.version)?;
-        if common.map.previous().is_some() {
-            self.take_map(common.map);
-        }
-        // All shards are founded, although this one may have missed that.
-        if let ShardRole::Data(own) = &mut self.state.role {
-            own.seed = Bytes::new();
+        if !common.is_handing_over {
+            self.end_split(common.map);
+        } else if !has_map {
+            self.make_up_split(common.map);
         }
         self.leave_partial_snapshot().await?;
         let before = self.state.revision;
@@ -139,6 +147,26 @@ impl Machine {
         self.publisher.show_settings(&self.state);
         self.compact_all();
         Ok(true)
+    }
+
+    /// Takes the map of a complete split. All shards are founded, although this one may have missed that.
+    fn end_split(&mut self, map: SlotMap) {
+        if map.previous().is_some() {
+            self.take_map(map);
+        }
+        if let ShardRole::Data(own) = &mut self.state.role {
+            own.seed = Bytes::new();
+        }
+    }
+
+    /// Takes the map of a split that waits for this shard, as if its directive had come at the present revision. The children begin
+    /// without a history, since the reconciliation may remove it while they are copied.
+    fn make_up_split(&mut self, map: SlotMap) {
+        let revision = self.state.revision;
+        self.state.compacted = revision;
+        self.state.revision = revision - 1;
+        self.take_map(map);
+        self.state.revision = revision;
     }
 
     /// Compacts the history before the present revision, and shows that revision to readers.
