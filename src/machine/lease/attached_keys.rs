@@ -12,7 +12,7 @@ use crate::{
         scan_turns::{ScanTurns, Slices},
     },
     lsm::ValuePart,
-    read::turns::ReadTurns,
+    read::attempts::ReadAttempts,
     types::Revision,
 };
 
@@ -110,16 +110,16 @@ impl Reader {
         access: Access,
         bytes_max: usize,
     ) -> Result<Vec<Bytes>, QueryError> {
-        let mut turns = ReadTurns::new(self);
+        let mut attempts = ReadAttempts::new(self);
         loop {
-            let view = turns.view().await;
+            let view = attempts.view().await;
             let at = view.revision;
             let view = self.gather(view, &KeyRange::all(), at).await;
             let db = view.keyspace(&self.db);
             let checked = check_lease(db, &view, &self.caller, access, id).await;
             let keys = AttachedKeys::new(db, id, view.revision);
             let keys = keys.collect(&self.turns, bytes_max).await;
-            if turns.end(&view, view.revision) {
+            if attempts.end(&view, view.revision) {
                 checked?;
                 return Ok(keys?);
             }

@@ -35,7 +35,7 @@ use crate::{
     Compare, GrantedLease, KeyRange, MachineError, Op, QueryError, Reader, Relation, Target, Txn,
     kv::{keyspace::Keyspace, mvcc, scan_turns::Slices},
     lsm::ValuePart,
-    read::turns::ReadTurns,
+    read::attempts::ReadAttempts,
     types::Revision,
 };
 
@@ -276,9 +276,9 @@ impl Reader {
         before_ms: u64,
         visit: impl Fn(&mut T, &[u8], u64),
     ) -> Result<(Revision, T), QueryError> {
-        let mut turns = ReadTurns::new(self);
+        let mut attempts = ReadAttempts::new(self);
         loop {
-            let view = turns.view().await;
+            let view = attempts.view().await;
             let revision = view.revision;
             let mut summary = T::default();
             if !view.has_deadlines {
@@ -294,7 +294,7 @@ impl Reader {
             };
             let slices = Slices::taking(&self.turns);
             let scanned = scan_deadlines(view.keyspace(&self.db), revision, 0, slices, visit).await;
-            if turns.end(&view, revision) {
+            if attempts.end(&view, revision) {
                 scanned?;
                 return Ok((revision, summary));
             }

@@ -10,7 +10,7 @@ use crate::{
         txn::readable,
     },
     lsm::ValuePart,
-    read::turns::ReadTurns,
+    read::attempts::ReadAttempts,
     types::Revision,
 };
 
@@ -43,13 +43,13 @@ impl Reader {
     /// Returns the checksum of all keys with their values and revisions, and the revision to which it belongs. `asked` 0
     /// stands for the latest one.
     pub async fn hash(&self, asked: Revision) -> Result<(u32, Revision), QueryError> {
-        let mut turns = ReadTurns::new(self);
+        let mut attempts = ReadAttempts::new(self);
         loop {
-            let view = turns.view().await;
+            let view = attempts.view().await;
             let at = readable(asked, view.compacted, view.revision).map_err(QueryError::Refused)?;
             let view = self.gather(view, &KeyRange::all(), at).await;
             let hash = self.hash_at(view.keyspace(&self.db), at).await;
-            if turns.end(&view, at) {
+            if attempts.end(&view, at) {
                 return Ok((hash?, at));
             }
         }

@@ -9,7 +9,7 @@ use crate::{
     ClusterSettings, Expiry, KeyValue, QueryError, Reader, Refusal, ShardSet, SlotMap,
     kv::{mvcc, scan_turns::Slices},
     lsm::ValuePart,
-    read::turns::ReadTurns,
+    read::attempts::ReadAttempts,
     types::Revision,
 };
 
@@ -54,9 +54,9 @@ impl Reader {
         keys: &[(Bytes, bool)],
         admit: &mut (dyn FnMut(usize) -> bool + Send),
     ) -> Result<KeysAtRevision, QueryError> {
-        let mut turns = ReadTurns::new(self);
+        let mut attempts = ReadAttempts::new(self);
         loop {
-            let view = turns.view().await;
+            let view = attempts.view().await;
             let revision = view.revision;
             let view = self
                 .gather_shards(view, |map| map.owners(keys), revision)
@@ -69,7 +69,7 @@ impl Reader {
                 Box::pin(gathered.fetch_expected()).await;
             }
             let kvs = self.read_each(&view, keys, admit).await;
-            if turns.end(&view, revision) {
+            if attempts.end(&view, revision) {
                 return Ok(KeysAtRevision {
                     revision,
                     settings: view.settings,

@@ -1,7 +1,7 @@
 //! Reads, which run while entries are applied.
 //!
 //! A [`Reader`](crate::Reader) takes the *view*, which names the latest revision whose changes are all in the engine, and reads at
-//! that revision. It reads again if a snapshot or a compaction has overtaken it (`turns`). Lists use the results of earlier
+//! that revision. It reads again if a snapshot or a compaction has overtaken it (`attempts`). Lists use the results of earlier
 //! ones (`listing`), which `cache_check` verifies. `key_reads` reads several single keys, and `key_hash` computes a checksum of all.
 //!
 //! The machine changes the view through its `ViewPublisher`, which also creates the readers (`publisher`).
@@ -12,6 +12,7 @@
 //!   of a listing reads all keys of the range. The next ones do not (`count_cache`), nor do listings that follow
 //!   soon (`range_summaries`).
 
+pub(crate) mod attempts;
 mod cache_check;
 mod count_cache;
 pub(crate) mod hot_ranges;
@@ -21,4 +22,3 @@ mod listing;
 pub(crate) mod publisher;
 pub(crate) mod range_summaries;
 pub(crate) mod reader;
-pub(crate) mod turns;

@@ -7,8 +7,8 @@ use std::{
 };
 
 use super::{
-    count_cache::CountCache, hot_ranges::HotRanges, range_summaries::RangeSummaries,
-    turns::ReadTurns,
+    attempts::ReadAttempts, count_cache::CountCache, hot_ranges::HotRanges,
+    range_summaries::RangeSummaries,
 };
 use crate::{
     Bounds, Caller, ClusterSettings, Page, Query, QueryError, Reply, Txn,
@@ -267,9 +267,9 @@ impl Reader {
     /// bound, even if the query has none.
     pub async fn query(&self, query: &Query) -> Result<(Revision, Page), QueryError> {
         let floor = self.floor.map(|floor| floor.max(query.revision));
-        let mut turns = ReadTurns::from_floor(self, floor);
+        let mut attempts = ReadAttempts::from_floor(self, floor);
         loop {
-            let view = turns.view().await;
+            let view = attempts.view().await;
             let auth = &view.settings.auth;
             auth.check_read(&self.caller, &query.keys)
                 .map_err(Stop::from)?;
@@ -277,7 +277,7 @@ impl Reader {
                 .map_err(QueryError::Refused)?;
             let view = self.gather(view, &query.keys, at).await;
             let page = self.page(view.keyspace(&self.db), query, at).await;
-            if turns.end(&view, at) {
+            if attempts.end(&view, at) {
                 return Ok((view.revision, self.remember(query, at, page?)));
             }
         }
@@ -286,9 +286,9 @@ impl Reader {
     /// Executes a transaction that writes nothing, at the latest revision.
     pub async fn transaction(&self, txn: &Txn) -> Result<Reply, QueryError> {
         assert!(!txn.writes(), "readers do not write");
-        let mut turns = ReadTurns::new(self);
+        let mut attempts = ReadAttempts::new(self);
         loop {
-            let view = turns.view().await;
+            let view = attempts.view().await;
             let touched = |map: &_| Footprint::of(txn).touched(map);
             let at = view.revision;
             let view = self.gather_shards(view, touched, at).await;
@@ -300,7 +300,7 @@ impl Reader {
             check_txn(db, &view, &self.caller, txn).await?;
             let (none, slices) = (Leases::default(), Slices::taking(&self.turns));
             let planned = plan(db, None, view.clone(), &self.bounds, &none, txn, slices).await;
-            if turns.end(&view, oldest_read(txn, &view)) {
+            if attempts.end(&view, oldest_read(txn, &view)) {
                 return Ok(planned?.reply);
             }
         }
