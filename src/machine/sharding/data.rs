@@ -162,7 +162,8 @@ impl Machine {
                 return self.reconcile(common).await;
             }
             DirectiveBody::Map(data) => {
-                self.take_map(SlotMap::decode(&mut Decoder::new(data)).map_err(undecodable)?);
+                let map = SlotMap::decode(&mut Decoder::new(data)).map_err(undecodable)?;
+                self.take_map(map, self.state.revision + 1);
                 return Ok(true);
             }
             DirectiveBody::Writes(data) => ShardWrites::decode(data, false),

@@ -11,7 +11,9 @@ use std::{ops::Range, sync::Arc};
 use bytes::Bytes;
 
 use super::{DataShard, ShardRole, SlotMap, slot_of};
-use crate::{Machine, MachineError, env::rare, kv::mvcc, lsm::KeyFilter, state::State};
+use crate::{
+    Machine, MachineError, env::rare, kv::mvcc, lsm::KeyFilter, state::State, types::Revision,
+};
 
 impl DataShard {
     /// Returns the slots whose keys a snapshot has; `None` for all in the engine.
@@ -37,9 +39,8 @@ impl Machine {
         self.state.role.seed().is_some()
     }
 
-    /// Applies the directive with a slot map, at the next revision.
-    pub(super) fn take_map(&mut self, map: SlotMap) {
-        let revision = self.state.revision + 1;
+    /// Takes a slot map that holds from this revision on.
+    pub(super) fn take_map(&mut self, map: SlotMap, revision: Revision) {
         let ShardRole::Data(own) = &mut self.state.role else {
             return;
         };

@@ -81,13 +81,18 @@ impl Machine {
         if !order.has_founded_shards() && !may_found {
             return Err(IS_BEING_SPLIT);
         }
-        let common = CommonState::encode(&self.state, order);
-        self.change_directives(|order| order.reconcile(common.clone()));
-        self.compact_all();
+        self.queue_reconciliation();
         Ok(())
     }
 
-    /// Does the same, and has a shard that exists continue from the replica of one member. Raises the alarm for the whole cluster.
+    fn queue_reconciliation(&mut self) {
+        let order = self.state.role.order().expect("the cluster has shards");
+        let common = CommonState::encode(&self.state, order);
+        self.change_directives(|order| order.reconcile(common.clone()));
+        self.compact_all();
+    }
+
+    /// Reconciles, and has a shard that exists continue from the replica of one member. Raises the alarm for the whole cluster.
     pub(super) fn begin_recovery(
         &mut self,
         shard: ShardId,
@@ -104,7 +109,7 @@ impl Machine {
         {
             return Err("the placement has changed meanwhile");
         }
-        self.begin_reconciliation()?;
+        self.queue_reconciliation();
         self.change_directives(|order| order.begin_epoch(shard, survivor));
         self.shards.announce_placement();
         self.set_corruption_alarm(NodeId(0), true);
@@ -152,7 +157,7 @@ impl Machine {
     /// Takes the map of a complete split. All shards are founded, although this one may have missed that.
     fn end_split(&mut self, map: SlotMap) {
         if map.previous().is_some() {
-            self.take_map(map);
+            self.take_map(map, self.state.revision + 1);
         }
         if let ShardRole::Data(own) = &mut self.state.role {
             own.seed = Bytes::new();
@@ -162,11 +167,8 @@ impl Machine {
     /// Takes the map of a split that waits for this shard, as if its directive had come at the present revision. The children begin
     /// without a history, since the reconciliation may remove it while they are copied.
     fn make_up_split(&mut self, map: SlotMap) {
-        let revision = self.state.revision;
-        self.state.compacted = revision;
-        self.state.revision = revision - 1;
-        self.take_map(map);
-        self.state.revision = revision;
+        self.state.compacted = self.state.revision;
+        self.take_map(map, self.state.revision);
     }
 
     /// Compacts the history before the present revision, and shows that revision to readers.

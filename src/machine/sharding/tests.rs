@@ -287,10 +287,7 @@ fn a_shard_that_is_ahead_refuses_a_directive_and_continues_after_a_reconciliatio
         apply(&mut system, report).await.unwrap().unwrap();
         assert!(system.state.role.order().unwrap().is_behind(ShardId(1)));
         assert_eq!(revision(apply(&mut system, reconcile).await), 1_000_000_051);
-        let order = system.state.role.order().unwrap();
-        let (at, body) = order.directive_after(ShardId(1), 50).unwrap();
-        let after = order.directive_before(ShardId(1), at);
-        let entry = ordered(at, after, OrderedBody::Directive(body.unwrap()));
+        let entry = directive_after(&system, 50);
         apply(&mut part, entry).await.unwrap().unwrap();
         assert_eq!(part.state.leases, system.state.leases);
         for machine in [system, part] {
@@ -301,6 +298,53 @@ fn a_shard_that_is_ahead_refuses_a_directive_and_continues_after_a_reconciliatio
             assert_eq!(decoded, Ok(machine.state.clone()));
         }
     });
+}
+
+/// The entry by which the first of two shards is reconciled while both are split again.
+const RECONCILED_SPLIT: &[u8] = include_bytes!("../../../tests/data/reconciled-split.entry");
+
+/// Returns the next directive for the first shard after a revision.
+fn directive_after(system: &Machine, revision: Revision) -> Bytes {
+    let order = system.state.role.order().unwrap();
+    let (at, body) = order.directive_after(ShardId(1), revision).unwrap();
+    let after = order.directive_before(ShardId(1), at);
+    ordered(at, after, OrderedBody::Directive(body.unwrap()))
+}
+
+#[test]
+fn a_reconciliation_leaves_a_parent_with_the_map_and_the_seed_of_its_children() {
+    for has_map in [false, true] {
+        block_on(async {
+            let (mut system, mut parent) = split().await;
+            apply(&mut parent, directive_after(&system, 0))
+                .await
+                .unwrap()
+                .unwrap();
+            hand_over(&mut system).await;
+            let prepared = ShardCommand::Prepared {
+                shards: 4,
+                node: NodeId(1),
+                is_impatient: false,
+            };
+            for command in [ShardCommand::Split(4), prepared] {
+                apply(&mut system, command.encode()).await.unwrap().unwrap();
+            }
+            if has_map {
+                let map = directive_after(&system, parent.revision());
+                apply(&mut parent, map).await.unwrap().unwrap();
+            }
+            let split_at = parent.revision();
+            let at = revision(apply(&mut system, ShardCommand::Reconcile.encode()).await);
+            let entry = directive_after(&system, at - 1);
+            assert_eq!(entry, RECONCILED_SPLIT);
+            apply(&mut parent, entry).await.unwrap().unwrap();
+            let seed = State::decode(parent.snapshot().seed().unwrap()).unwrap();
+            assert_eq!(seed.revision, if has_map { split_at } else { at - 1 });
+            assert_eq!(seed.role.slot_map(), system.state.role.slot_map());
+            assert_eq!(parent.state.role.slot_map(), system.state.role.slot_map());
+            assert_eq!(parent.revision(), at);
+        });
+    }
 }
 
 /// Replicas without keys on another node. They count their queries.
