@@ -91,7 +91,7 @@ pub use plan::{LeaderView, MembershipPlan, plan};
 #[doc(hidden)]
 pub use processes::SIGN_OF_LIFE_INTERVAL;
 #[doc(hidden)]
-pub use reason::Reason;
+pub use reason::{REMOVAL_WAITS, Reason};
 #[doc(hidden)]
 pub use rivals::NotStartedClaim;
 pub use roster::Roster;

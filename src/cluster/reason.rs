@@ -4,6 +4,9 @@ use thiserror::Error;
 
 use crate::types::ShardId;
 
+/// The words by which a client knows [`Reason::RemovalWaits`].
+pub const REMOVAL_WAITS: &str = "the member is not removed yet";
+
 /// The reason why a request has failed. It becomes text only for a client or a log.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Reason {
@@ -28,6 +31,9 @@ pub enum Reason {
     /// The leader postpones a removal until the remaining voters have answered its poll.
     #[error("too few of the remaining voters have answered the leader: see `sicli cluster status`")]
     UnansweredPoll,
+    /// The leader postpones a removal until the shards can do without the member. The text has the cause and the remedy.
+    #[error("{REMOVAL_WAITS}: {0}, and repeat the request")]
+    RemovalWaits(String),
     /// A split into this other number of shards has not ended.
     #[error("a split into {0} shards is running: end it first, with `sicli shard cancel`")]
     SplitRunning(u32),

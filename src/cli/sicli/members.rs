@@ -1,6 +1,7 @@
 //! `sicli cluster members`, `add`, `remove`, `promote`, `replace`, `transfer-leader` and `keep-replica`.
 
 use serde_json::{Value, json};
+use sisyphus_cluster::REMOVAL_WAITS;
 
 use super::{
     CommandError, CommandResult, NO,
@@ -133,11 +134,8 @@ fn change_error(error: ClientError) -> CommandError {
             "{failures}; the outcome is unknown: check `sicli cluster members`"
         )),
         // The endpoints have answered, and replicas move although the members stay as they are.
-        ClientError::Unavailable { ref failures } if failures.contains("`sicli shard list`") => {
-            CommandError {
-                message: format!("the member is not removed yet: {failures}"),
-                ..error.into()
-            }
+        ClientError::Unavailable { failures } if failures.contains(REMOVAL_WAITS) => {
+            CommandError::unknown(failures)
         }
         other => other.into(),
     }

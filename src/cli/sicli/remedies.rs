@@ -2,6 +2,8 @@
 //!
 //! etcd's clients tell errors apart by their texts, so the server cannot improve those. The texts identify the kinds here too.
 
+use sisyphus_cluster::REMOVAL_WAITS;
+
 use super::{CommandError, USAGE};
 
 /// A kind of error.
@@ -106,7 +108,7 @@ pub(super) fn with_remedy(mut error: CommandError) -> CommandError {
     let is_named = |kind: &&ErrorKind| kind.texts.iter().any(|it| error.message.contains(it));
     // Any other negative result may quote a key.
     let is_of_cluster = error.code >= USAGE || error.message.contains("rejected the request");
-    let lacks_remedy = is_of_cluster && !error.message.contains("`sicli cluster health`");
+    let lacks_remedy = is_of_cluster && !error.message.contains(REMOVAL_WAITS);
     if let Some(kind) = KINDS.iter().find(is_named).filter(|_| lacks_remedy) {
         error.message = format!("{}; {}", error.message, kind.remedy);
         if kind.is_usage {
@@ -122,14 +124,14 @@ mod tests {
 
     #[test]
     fn the_most_telling_answer_of_the_endpoints_decides() {
-        let explained = |message| with_remedy(CommandError::unknown(message));
+        let explained = |message: &str| with_remedy(CommandError::unknown(message));
         let denied = explained("a:1: Connection refused; b:1: etcdserver: permission denied");
         assert!(denied.code == USAGE && denied.message.ends_with("the role root"));
         let alone = explained("a:1: Connection refused; b:1: etcdserver: no leader");
         assert!(alone.code == UNKNOWN && alone.message.ends_with("nodes are missing"));
         let file = "backups: Permission denied (os error 13)";
         assert_eq!(explained(file).message, file);
-        let advised = "a:1: request timed out (see `sicli cluster health`)";
-        assert_eq!(explained(advised).message, advised);
+        let advised = format!("a:1: request timed out ({REMOVAL_WAITS}: add a member)");
+        assert_eq!(explained(&advised).message, advised);
     }
 }

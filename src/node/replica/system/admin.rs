@@ -165,13 +165,14 @@ impl Admin {
             _ => None,
         });
         let removed = BTreeSet::from_iter(removed);
-        if !removed.iter().all(|id| group.can_do_without(*id)) {
-            return RequestStep::Settled(LeaderResult::NotDone(Reason::UnansweredPoll));
-        }
-        if let Some(reason) =
-            self.departures
-                .delays(group, proposer, removed, &view.active, obstacle)
-        {
+        let lacks_answers = !removed.iter().all(|id| group.can_do_without(*id));
+        // A departure outlasts many polls, and says more than one that has just begun.
+        let delay = if !lacks_answers || self.departures.are_leaving(&removed) {
+            (self.departures).delays(group, proposer, removed, &view.active, obstacle)
+        } else {
+            None
+        };
+        if let Some(reason) = delay.or(lacks_answers.then_some(Reason::UnansweredPoll)) {
             return RequestStep::Settled(LeaderResult::NotDone(reason));
         }
         let taken = match planned {

@@ -45,6 +45,12 @@ impl Departures {
         }
     }
 
+    /// Returns true if these members are leaving the shards.
+    pub fn are_leaving(&self, members: &BTreeSet<NodeId>) -> bool {
+        let are_leaving = |order: &ShardOrder| members.is_subset(order.placement().leaving());
+        self.reader.with_order(are_leaving) == Some(true)
+    }
+
     /// Returns the reason why these members cannot be removed yet, and has them leave the shards. `None` if they can.
     /// The `active` members have lately answered this leader. The `obstacle` names a shard that the leaving ones cannot leave.
     pub fn delays(
@@ -58,8 +64,9 @@ impl Departures {
         if removed.is_empty() {
             return None;
         }
+        let waits = |cause: &str| Some(Reason::RemovalWaits(cause.to_owned()));
         if self.reader.phase().is_splitting() {
-            return Some("the cluster is being split: wait for that, or cancel it".into());
+            return waits("the cluster is being split: wait for that, or cancel it");
         }
         // First: the order is at least as new as what Raft knows to be applied.
         let is_applied = self.is_applied(group);
@@ -79,8 +86,8 @@ impl Departures {
         let is_free = placement.leaving().is_empty();
         let idle_ticks = self.unasked_ticks.max(self.still_ticks);
         if !are_leaving && !is_free && idle_ticks < TURN_TIMEOUTS * group.limits.election_ticks {
-            return Some(
-                "the replicas of another member are moving first: see `sicli shard list`, and repeat the request".into(),
+            return waits(
+                "the replicas of another member are moving first: see `sicli shard list`",
             );
         }
         self.unasked_ticks = 0;
@@ -89,19 +96,23 @@ impl Departures {
         }
         if let Some((ShardId(shard), obstacle)) = obstacle.filter(|_| are_leaving && !have_left) {
             let remedy = obstacle.remedy();
-            let reason = format!(
-                "the member's replica of shard {shard} cannot move, because {obstacle}: {remedy}, see `sicli shard list` and `sicli cluster health`, and repeat the request"
-            );
-            return Some(reason.into());
+            return waits(&format!(
+                "its replica of shard {shard} cannot move, because {obstacle}: {remedy}"
+            ));
         }
         if !(is_applied && are_leaving && have_left) {
-            return Some(
-                "the replicas of the member are still moving, which needs the other members and a majority of each shard: see `sicli shard list`, follow the remedies of `sicli cluster health`, and repeat the request".into(),
+            return waits(
+                "its replicas are still moving, which needs the other members and a majority of each shard: see `sicli shard \
+                 list`, follow the remedies of `sicli cluster health`",
             );
         }
-        awaits_standby(group.raft.membership(), &placement, active).then(||
-            "a standby has to take over the vote of the member in shard 0: see `sicli shard list`, start or remove the standbys that are down or lag, and repeat the request".into(),
-        )
+        if awaits_standby(group.raft.membership(), &placement, active) {
+            return waits(
+                "a standby has to take over its vote in shard 0: see `sicli shard list`, start or remove the standbys that are \
+                 down or lag",
+            );
+        }
+        None
     }
 
     /// Holds back the learners that shards wait for, and ends a departure that nobody asks for any more.
