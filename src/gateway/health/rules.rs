@@ -176,13 +176,14 @@ impl HealthFacts {
             false => FREE_SPACE,
         };
         let mut finding = HealthFinding::new(FindingKind::NoSpace, cause, remedy).on(id);
+        if short.is_empty() && !is_by_hand {
+            return finding;
+        }
         let refused = match short[..] {
-            _ if is_by_hand => "puts",
-            [] => return finding,
+            _ if is_by_hand || self.shards.len() == 1 => "puts",
             // With data shards, no other puts pass through the log of the system group.
-            [SHARD] if self.shards.len() > 1 => "transactions with puts to several slots",
-            _ if self.shards.len() > 1 => "puts to some shards",
-            _ => "puts",
+            [SHARD] => "transactions with puts to several slots",
+            _ => "puts to some shards",
         };
         finding.severity = Severity::Critical;
         finding.cause += &format!(", and {refused} are refused");
