@@ -1,8 +1,9 @@
 //! The loads of all members of a cluster with shards, as one of them knows them: the room on their disks, the sizes of their
 //! replicas, and their delays. Each reports its own to all others twice a second.
 //!
-//! The *delay* of a node is its round trip to the nearer half of its peers, plus the time of a write to its log. That can be measured
-//! while it leads nothing. A node judges itself *slow* by the delays that the others report, so all agree on the verdict.
+//! The *delay* of a node is its round trip to the nearer half of its peers, plus the time of a write to its log. The round trip
+//! includes the longest *stall* of its process, which most probes would miss. All that can be measured while it leads nothing.
+//! A node judges itself *slow* by the delays that the others report, so all agree on the verdict.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -42,6 +43,11 @@ pub(crate) struct MemberLoads {
     members: BTreeMap<NodeId, ReportedLoad>,
     /// The durations of the writes to this node's log.
     writes: RecentTimes,
+    /// The longest stall before each report.
+    stalls: RecentTimes,
+    /// The longest one since the last report, and the time at which the next tick is due, in microseconds.
+    stall_us: u64,
+    next_tick_us: Option<u64>,
     /// The number of the last reports in which its delay was too long.
     suspect_reports: u32,
     /// The number of reports in which this node is still slow.
@@ -97,6 +103,13 @@ impl MemberLoads {
         }
     }
 
+    /// Records a tick of this node, which should have another one after `interval`.
+    pub fn record_tick(&mut self, now_us: u64, interval: Duration) {
+        let next_us = now_us + interval.as_micros() as u64;
+        let due_us = self.next_tick_us.replace(next_us).unwrap_or(now_us);
+        self.stall_us = self.stall_us.max(now_us.saturating_sub(due_us));
+    }
+
     /// Records the report of a peer.
     pub fn receive(&mut self, from: NodeId, report: NodeLoadReport, now_us: u64) {
         let member = self.members.entry(from).or_default();
@@ -123,8 +136,10 @@ impl MemberLoads {
     ) -> Vec<NodeLoadReport> {
         self.next_report_us = now_us + REPORT_INTERVAL_US;
         (self.members).retain(|id, it| others.contains(id) && is_recent(it.arrived_us, now_us));
+        self.stalls.add(now_us, std::mem::take(&mut self.stall_us));
         let peers = || self.members.values();
-        load.round_trip_us = median(peers().map(|it| it.round_trips.median_us(now_us)));
+        let probed_us = median(peers().map(|it| it.round_trips.median_us(now_us)));
+        load.round_trip_us = probed_us.max(self.stalls.median_us(now_us));
         load.write_us = self.writes.median_us(now_us);
         // A disk is compared only with those that are written too.
         let writes_us = peers().map(|it| it.load.write_us).filter(|us| *us > 0);
@@ -241,6 +256,19 @@ mod tests {
         for _ in 0..30 {
             assert_eq!(exchange(nodes, 1, |_, _| 200_000), [0; 0], "all alike");
         }
+    }
+
+    #[test]
+    fn a_process_that_stalls_between_its_probes_is_slow() {
+        let nodes: &mut [MemberLoads; 5] = &mut Default::default();
+        let mut slow = Vec::new();
+        for round in 0..10 {
+            let tick = Duration::from_millis(100);
+            nodes[3].record_tick(round * REPORT_INTERVAL_US, tick);
+            slow = exchange(nodes, 1, |_, _| 100);
+        }
+        assert_eq!(slow, [4]);
+        assert_eq!(exchange(nodes, 20, |_, _| 100), [0; 0]);
     }
 
     #[test]

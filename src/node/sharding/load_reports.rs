@@ -1,5 +1,7 @@
 //! The reports of this node's load to the other members (`node/loads`).
 
+use std::time::Duration;
+
 use super::Sharding;
 use crate::{
     env::{Lane, Transport},
@@ -17,11 +19,13 @@ fn rounded(bytes: u64) -> u64 {
 }
 
 impl Sharding {
-    /// Sends the reports, if they are due.
+    /// Counts a tick, and sends the reports if they are due.
     pub(super) fn report_load(&self, transport: &dyn Transport) {
         let node = &self.node;
         let own = self.id();
         let now_us = node.clock.now_us();
+        let tick = Duration::from_millis(node.config.limits.tick_ms);
+        node.findings.loads.lock().record_tick(now_us, tick);
         if !node.findings.loads.lock().is_report_due(now_us) {
             return;
         }

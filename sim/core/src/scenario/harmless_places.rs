@@ -217,7 +217,7 @@ impl Judge {
         Ok(())
     }
 
-    /// Checks that a node whose links stay slow leads no shard, and that the health report of `asked` names it.
+    /// Checks that a node whose links or CPU stay slow leads no shard, and that the health report of `asked` names it.
     pub(super) async fn check_slow_node(
         &self,
         fault: usize,
@@ -225,8 +225,12 @@ impl Judge {
         asked: NodeId,
     ) -> OracleResult {
         let world = &self.world;
-        let FaultKind::Links { link, .. } = &world.plan.faults[fault].what else {
-            return Ok(());
+        let delay_us = match &world.plan.faults[fault].what {
+            FaultKind::Links { link, .. } => link.delay_us_min,
+            FaultKind::Pause { slice_ms, .. } => {
+                1_000 * slice_ms.saturating_sub(world.limits(slow).tick_ms)
+            }
+            _ => return Ok(()),
         };
         let usual_us = 2 * world.plan.link.delay_us_max + 4 * world.plan.disk.sync_us_max;
         let priority = |node: NodeId| world.limits(node).priority;
@@ -234,10 +238,7 @@ impl Judge {
             .node_ids()
             .into_iter()
             .all(|it| priority(it) == priority(slow));
-        if link.delay_us_min < 4 * usual_us + SLOW_MARGIN_US
-            || !has_equals
-            || !self.has_load_reports()
-        {
+        if delay_us < 4 * usual_us + SLOW_MARGIN_US || !has_equals || !self.has_load_reports() {
             return Ok(());
         }
         let is_told = |report: &HealthReport| {
@@ -245,14 +246,14 @@ impl Judge {
                 .of_kind(FindingKind::MemberSlow)
                 .any(|it| it.member == Some(slow.0))
         };
-        let what = format!("the links of {slow} are slow, and no finding says so");
+        let what = format!("{slow} is slow, and no finding says so");
         self.await_report(asked, &what, is_told).await?;
         let leads = |shard: ShardId| {
             world.group(shard, |group| {
                 group.leader() == Some(slow) && group.membership.voters.len() > 1
             })
         };
-        let what = format!("the links of {slow} are slow, and it keeps leading a shard");
+        let what = format!("{slow} is slow, and it keeps leading a shard");
         let leads_nothing = || !leads(SHARD) && !world.data_shards().into_iter().any(leads);
         world
             .await_owed(world.deadline(), what, leads_nothing)
