@@ -189,7 +189,7 @@ impl ReadCheck<'_> {
                 .iter()
                 .copied()
                 .filter(|alarm| match alarm.alarm {
-                    1 => !self.is_calm && alarm.member_id != 0,
+                    1 => !self.window.is_calm && alarm.member_id != 0,
                     _ => moment
                         .corrupt()
                         .iter()

@@ -30,8 +30,6 @@ pub(super) struct ReadCheck<'a> {
     pub response: Option<&'a ApiResponse>,
     /// The members as the node knows them.
     pub roster: Option<&'a Roster>,
-    /// True if no fault strikes while clients work.
-    pub is_calm: bool,
     /// True if the nodes have etcd's settings.
     pub has_etcd_settings: bool,
 }
@@ -104,7 +102,7 @@ impl ReadCheck<'_> {
                     })));
                 let has_voters = |roster: &Roster| roster.membership.voters.len() > 1;
                 let error = match request.target_id {
-                    0 if self.is_calm && self.roster.is_some_and(has_voters) => None,
+                    0 if self.window.is_calm && self.roster.is_some_and(has_voters) => None,
                     0 => Some(refused(Code::FailedPrecondition, "unhealthy cluster")),
                     _ => Some(refused(Code::FailedPrecondition, "bad leader transferee")),
                 };

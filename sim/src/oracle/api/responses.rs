@@ -73,7 +73,6 @@ impl ApiOracles {
             header,
             response,
             roster,
-            is_calm: self.is_calm,
             has_etcd_settings: self.has_etcd_settings,
         };
         if !defects.is_empty() {

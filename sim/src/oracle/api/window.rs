@@ -38,6 +38,8 @@ pub(super) struct CallWindow<'a> {
     pub facts: &'a CallFacts,
     pub start: WindowStart,
     pub now_us: u64,
+    /// True if no fault strikes while clients work.
+    pub is_calm: bool,
     /// The callers that the node may take the client for.
     pub callers: Vec<Caller>,
     /// True if the node may reject the token.
@@ -108,6 +110,7 @@ impl<'a> CallWindow<'a> {
             facts,
             start,
             now_us,
+            is_calm,
             callers: Vec::new(),
             may_reject_token: false,
             refusing: if is_calm && has_time && facts.has_leader {

@@ -61,28 +61,9 @@ impl Judge {
         self.insist_on_put(survivor, &kept).await?;
         self.await_voters(survivor, |voters| voters.len() == VOTERS)
             .await?;
-        world.nemesis.cut_shard(NO_FAULT, shard, &[survivor]);
-        // As a leader it would append a transaction of the system group to its own log.
-        let is_deposed = || world.servers().all(|it| it.leader(shard) != Some(survivor));
-        let what = format!("{survivor} is cut off, and keeps leading {shard}");
-        world.await_owed(world.deadline(), what, is_deposed).await?;
         // A write to one slot gets its revision by an allocation, and one to two slots by a reservation.
-        let keys = [lost.clone(), other].into_iter();
-        let puts = keys.map(|key| Op::put(key, "missed".into()));
-        let missed = Txn {
-            success: puts.take(rng.between(1, 2) as usize).collect(),
-            ..Txn::default()
-        };
-        let what = format!("{shard} takes no write without {survivor}");
-        self.owe_txn(holders[0], &missed, &what).await?;
-        // Until then the survivor would get a transaction from the system group.
-        let is_retired = |server: Node| {
-            let has_none = |order: &ShardOrder| order.directive_after(shard, 0).is_none();
-            (server.stale(SHARD)).is_ok_and(|system| system.with_order(has_none) == Some(true))
-        };
-        let what = format!("{shard} does not report its directives as applied");
-        world
-            .await_owed(world.deadline(), what, || world.servers().all(is_retired))
+        let missed = &[lost.clone(), other][..rng.between(1, 2) as usize];
+        self.write_without(shard, survivor, holders[0], missed)
             .await?;
         self.switch_off(&holders[..1]);
         let is_replaced =
@@ -127,6 +108,37 @@ impl Judge {
         self.await_replicas_of(shard).await?;
         self.check_keys(nodes, &mut counts).await?;
         self.check_reconciled(nodes, revision).await
+    }
+
+    /// Cuts the replica of the `survivor` off, and has the `writer` put keys that it cannot get from anywhere else.
+    async fn write_without(
+        &self,
+        shard: ShardId,
+        survivor: NodeId,
+        writer: NodeId,
+        keys: &[Bytes],
+    ) -> OracleResult {
+        let world = &self.world;
+        world.nemesis.cut_shard(NO_FAULT, shard, &[survivor]);
+        // As a leader it would append a transaction of the system group to its own log.
+        let is_deposed = || world.servers().all(|it| it.leader(shard) != Some(survivor));
+        let what = format!("{survivor} is cut off, and keeps leading {shard}");
+        world.await_owed(world.deadline(), what, is_deposed).await?;
+        let puts = keys.iter().map(|key| Op::put(key.clone(), "missed".into()));
+        let missed = Txn {
+            success: puts.collect(),
+            ..Txn::default()
+        };
+        let what = format!("{shard} takes no write without {survivor}");
+        self.owe_txn(writer, &missed, &what).await?;
+        // Until then the survivor would get a transaction from the system group.
+        let is_retired = |server: Node| {
+            let has_none = |order: &ShardOrder| order.directive_after(shard, 0).is_none();
+            (server.stale(SHARD)).is_ok_and(|system| system.with_order(has_none) == Some(true))
+        };
+        let what = format!("{shard} does not report its directives as applied");
+        let are_retired = || world.servers().all(is_retired);
+        world.await_owed(world.deadline(), what, are_retired).await
     }
 
     /// Checks that a backup of the survivors has all keys, although some new shard may have no replica yet.
