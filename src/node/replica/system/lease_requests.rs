@@ -2,8 +2,9 @@
 
 use super::leases::LeaseTimers;
 use crate::{
+    cluster::Reason,
     env::{rare, task::oneshot},
-    machine::{Command, Request},
+    machine::{Command, Reader, Request},
     node::{
         replica::{
             group::RaftGroup,
@@ -59,6 +60,7 @@ impl LeaseRequests {
         group: &mut RaftGroup,
         proposer: &mut Proposer,
         timers: &mut LeaseTimers,
+        state: &Reader,
     ) {
         let term = match group.is_leader() {
             true => group.raft.term(),
@@ -71,7 +73,13 @@ impl LeaseRequests {
                     self.asked.push((confirmed, batch));
                 }
                 Ok(()) if term > 0 => {
+                    // The sender may lack the fence, behind which the leases live on in another cluster.
+                    let is_fenced = state.mirror().is_fenced();
                     for (request, waiter) in batch {
+                        if is_fenced && matches!(request, LeaseRequest::KeepAlive(_)) {
+                            group.refuse(waiter, Reason::Fenced);
+                            continue;
+                        }
                         match timers.answer(request, group.now_us()) {
                             Ok(result) => group.outbox.answer(waiter, result),
                             Err(recorded) => remove_record(group, proposer, recorded, waiter),

@@ -172,6 +172,6 @@ impl SystemDuties {
 
     /// Answers the requests about leases for which the leader was confirmed.
     pub fn answer_lease_requests(&mut self, group: &mut RaftGroup, proposer: &mut Proposer) {
-        (self.lease_requests).answer(group, proposer, &mut self.timers);
+        (self.lease_requests).answer(group, proposer, &mut self.timers, &self.reader);
     }
 }
