@@ -73,10 +73,10 @@ pub(crate) async fn files(disk: &Arc<dyn Disk>, dir: &str) -> DiskResult<Vec<Str
     }
 }
 
-/// Creates a hard link, unless it exists.
+/// Creates a hard link, unless it exists or its file is gone. An open log or engine removes files at any time.
 async fn link(disk: &Arc<dyn Disk>, from: &str, to: &str) -> DiskResult<()> {
     match disk.link(from, to).await {
-        Err(error) if error.kind == ErrorKind::AlreadyExists => Ok(()),
+        Err(error) if error.kind == ErrorKind::AlreadyExists || is_absent(&error) => Ok(()),
         linked => linked,
     }
 }
