@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     AdminCommand, AdminError, AdminErrorKind, CERTIFICATE_REQUIRED, Member, Members, MembersError,
-    Roster,
+    Roster, member_label,
 };
 use crate::{
     env::rare,
@@ -285,9 +285,12 @@ fn check_quorum(voters: &BTreeSet<NodeId>, leader: &LeaderView<'_>) -> Result<()
     if active > voters.len() / 2 {
         return Ok(());
     }
+    let members = leader.roster.members.iter();
+    let silent = members.filter(|it| voters.contains(&it.id) && !leader.active.contains(&it.id));
     let text = format!(
-        "only {active} of the {} remaining voters are active",
-        voters.len()
+        "only {active} of the {} remaining voters are active: first start or remove {}",
+        voters.len(),
+        Vec::from_iter(silent.map(|it| member_label(it.id, &it.name))).join(", ")
     );
     Err(AdminError::new(AdminErrorKind::Unhealthy, text))
 }

@@ -125,6 +125,36 @@ async fn two_members_that_are_removed_together_both_leave() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_removal_of_a_running_member_does_not_stop_that_of_a_dead_one() {
+    let slow_moves = [
+        "--shards",
+        "4",
+        "--limit",
+        "snapshot_bytes_per_second=262144",
+    ];
+    let mut cluster = Cluster::start_with("shard-rescue", 4, &slow_moves);
+    await_map(&cluster, 0, |map| has_loads(map, &[3; 4])).await;
+    let mut client = cluster.client(0);
+    let mut rng = sisyphus::rng::Rng::new(1);
+    for number in 0..40 {
+        let value = Vec::from_iter((0..200_000).map(|_| rng.next_u64() as u8));
+        client.put(key(number), value.into()).await.unwrap();
+    }
+    cluster.kill(3);
+    let remove = |id| format!("--timeout 3s cluster remove {id}");
+    assert_refused(
+        &cluster,
+        &remove(4),
+        "is not removed yet: its replicas are still moving",
+    );
+    assert_refused(
+        &cluster,
+        &remove(2),
+        "another member leaves the shards first",
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn operators_move_replicas_and_change_their_number() {
     let cluster = Cluster::start_with("shard-move", 4, &["--shards", "4", "--zone", "a"]);
     let map = await_map(&cluster, 0, |map| has_loads(map, &[3; 4])).await;

@@ -84,11 +84,12 @@ impl Departures {
         let are_leaving = *placement.leaving() == removed;
         let have_left = removed.iter().all(|id| placement.is_without(*id));
         let is_free = placement.leaving().is_empty();
-        let idle_ticks = self.unasked_ticks.max(self.still_ticks);
+        // The moves off a member that is down restore the spare replicas of their shards.
+        let is_rescue = !placement.leaving().is_subset(active) && removed.is_subset(active);
+        let unasked_ticks = if is_rescue { 0 } else { self.unasked_ticks };
+        let idle_ticks = unasked_ticks.max(self.still_ticks);
         if !are_leaving && !is_free && idle_ticks < TURN_TIMEOUTS * group.limits.election_ticks {
-            return waits(
-                "the replicas of another member are moving first: see `sicli shard list`",
-            );
+            return waits("another member leaves the shards first: see `sicli shard list`");
         }
         self.unasked_ticks = 0;
         if is_applied && !are_leaving {
@@ -102,8 +103,7 @@ impl Departures {
         }
         if !(is_applied && are_leaving && have_left) {
             return waits(
-                "its replicas are still moving, which needs the other members and a majority of each shard: see `sicli shard \
-                 list`, follow the remedies of `sicli cluster health`",
+                "its replicas are still moving, which needs a majority of each shard: see `sicli shard list`",
             );
         }
         if awaits_standby(group.raft.membership(), &placement, active) {
