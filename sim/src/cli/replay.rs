@@ -13,8 +13,11 @@ use crate::{
     seed::AnyPlan,
     server_log,
     side_run::SidePlan,
-    world::OperationCounts,
+    world::{OperationCounts, RunOutcome},
 };
+
+/// The page that says what a run demands.
+const MANUAL: &str = "docs/simulation-plans.md";
 
 /// The arguments of `cargo sim replay`.
 #[derive(Debug, clap::Args)]
@@ -75,24 +78,9 @@ fn replay_cluster(plan: &Plan, trace: bool) -> Replayed {
             plan.faults.len()
         ),
     };
-    let loss = match outcome.coverage.runs(WRITES_LOST) {
-        0 => String::new(),
-        _ => format!("{WRITES_LOST}: from then on the run was beyond the fault budget\n"),
-    };
-    let has_struck = |place: usize| outcome.strikes.iter().any(|it| it.place == place);
-    let idle = plan
-        .faults
-        .iter()
-        .enumerate()
-        .filter(|(place, _)| !has_struck(*place));
-    let idle = idle.map(|(place, fault)| {
-        format!(
-            "faults[{place}] did not strike, for lack of a trigger, a target or time: {fault}\n"
-        )
-    });
-    let idle = String::from_iter(idle);
+    let remarks = remarks(plan, &outcome);
     let text = format!(
-        "{result}{idle}{loss}client operations: {done} done, {failed} not done, {unknown} unknown\n\
+        "{result}{remarks}client operations: {done} done, {failed} not done, {unknown} unknown\n\
          events: {}, hash {:016x}\n",
         outcome.events, outcome.hash
     );
@@ -101,6 +89,35 @@ fn replay_cluster(plan: &Plan, trace: bool) -> Replayed {
         text,
         violation: outcome.violation,
     }
+}
+
+/// Returns a line for each way in which a run has demanded less, or more, than its plan suggests.
+fn remarks(plan: &Plan, outcome: &RunOutcome) -> String {
+    let mut text = String::new();
+    for (place, fault) in plan.faults.iter().enumerate() {
+        let remark = if !outcome.strikes.iter().any(|it| it.place == place) {
+            "did not strike, for lack of a trigger, a target or time"
+        } else if outcome.cut_short.contains(&place) {
+            "did not last, because the other nodes were no intact and settled majority"
+        } else {
+            continue;
+        };
+        text += &format!("faults[{place}] {remark}: {fault}\n");
+    }
+    if outcome.coverage.runs(WRITES_LOST) > 0 {
+        text += &format!("{WRITES_LOST}: from then on it owed less, see {MANUAL}#losses\n");
+    }
+    let drawn = Plan::draw(plan.seed);
+    let is_heavier = plan.workload.clients > drawn.workload.clients
+        || plan.disk.sync_us_max > drawn.disk.sync_us_max
+        || plan.link.delay_us_max > drawn.link.delay_us_max;
+    if is_heavier && (outcome.violation.as_ref()).is_some_and(|it| it.oracle == "LIVE") {
+        text += &format!(
+            "the plan has more clients, or slower disks or links, than its seed, and may overload the cluster: see \
+             {MANUAL}#the-service-that-is-owed\n"
+        );
+    }
+    text
 }
 
 fn replay_side(plan: &SidePlan) -> Replayed {
@@ -114,5 +131,27 @@ fn replay_side(plan: &SidePlan) -> Replayed {
         lines: outcome.lines,
         text,
         violation: outcome.violation,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lasting_fault_of_a_majority_is_reported_as_ended() {
+        let mut plan = (0..)
+            .map(Plan::draw)
+            .find(|it| it.nodes == 3 && it.faults.is_empty());
+        let plan = plan.as_mut().unwrap();
+        for (nodes, is_ended) in [("[1]", false), ("[1, 2]", true)] {
+            let crash = format!(
+                r#"{{"when": {{"kind": "settled"}}, "until": {{"kind": "never"}}, "what": {{"kind": "crash", "who": {{"nodes": {nodes}}}}}}}"#
+            );
+            plan.faults = vec![serde_json::from_str(&crash).unwrap()];
+            let text = replay_cluster(plan, false).text;
+            assert!(text.contains("passed in the cluster, 1 of 1"), "{text}");
+            assert_eq!(text.contains("faults[0] did not last"), is_ended, "{text}");
+        }
     }
 }

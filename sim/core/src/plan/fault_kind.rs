@@ -182,7 +182,7 @@ pub enum FaultKind {
     Learner,
     /// An operator upgrades the nodes from the [previous version](super::Plan::previous_version), one after the other.
     Upgrade {
-        /// The number of nodes that are upgraded and go back before that; at most all but one.
+        /// The number of nodes that are upgraded and go back before that. One node never does.
         returns: u64,
     },
     /// An operator removes a node. The fault has no effect during another membership change, or if the cluster

@@ -37,8 +37,18 @@ impl LastingOutage {
 }
 
 impl Judge {
-    /// Chooses the faults without an end that the cluster can do with.
+    /// Chooses the faults without an end that the cluster can do with, and records the others.
     pub(super) fn choose_core(&self) -> LastingOutage {
+        let outage = self.bearable_outage();
+        let lasting = self.world.nemesis.lasting_faults().into_iter();
+        let others = lasting
+            .map(|(fault, _)| fault)
+            .filter(|it| !outage.faults.contains(it));
+        self.world.record_cut_short(others);
+        outage
+    }
+
+    fn bearable_outage(&self) -> LastingOutage {
         let world = &self.world;
         let all = BTreeSet::from_iter(world.node_ids());
         let mut outage = LastingOutage::default();

@@ -26,6 +26,8 @@ pub struct RunOutcome {
     pub begun: Vec<OperationStart>,
     /// The faults that struck, in order.
     pub strikes: Vec<FaultStart>,
+    /// The indices of those without an end that were ended.
+    pub cut_short: Vec<usize>,
     /// The virtual duration, in milliseconds.
     pub simulated_ms: u64,
     /// The CPU time, in microseconds.
@@ -93,6 +95,8 @@ pub struct RunRecord {
     pub begun: Vec<OperationStart>,
     /// The faults that struck, in order.
     pub strikes: Vec<FaultStart>,
+    /// The indices of the faults without an end that were ended, because the cluster could not do with them.
+    pub cut_short: Vec<usize>,
 }
 
 /// The record of a run in progress. The caller shares it, so it survives a panic of the run.
@@ -116,7 +120,7 @@ impl Notes {
     /// Returns the outcome of a run that was abandoned, with the record up to that point.
     pub fn of_broken(&self, violation: Violation) -> RunOutcome {
         let lines = self.lines.as_ref();
-        let RunRecord { begun, strikes } = std::mem::take(&mut *self.record.lock());
+        let RunRecord { begun, strikes, .. } = std::mem::take(&mut *self.record.lock());
         RunOutcome {
             violation: Some(violation),
             begun,
@@ -128,11 +132,21 @@ impl Notes {
 }
 
 impl World {
+    /// Records that these faults end, although their plan gives them no end.
+    pub(crate) fn record_cut_short(&self, faults: impl Iterator<Item = usize>) {
+        self.notes.record.lock().cut_short.extend(faults);
+    }
+
     /// Returns the outcome of the run.
     pub(crate) fn outcome(&self) -> RunOutcome {
         let mut monitor = self.monitor.lock();
-        let RunRecord { begun, strikes } = std::mem::take(&mut *self.notes.record.lock());
+        let RunRecord {
+            begun,
+            strikes,
+            cut_short,
+        } = std::mem::take(&mut *self.notes.record.lock());
         RunOutcome {
+            cut_short,
             hash: monitor.journal.hash(),
             events: monitor.journal.events(),
             violation: monitor.violation.take(),
