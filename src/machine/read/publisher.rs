@@ -93,7 +93,7 @@ impl ViewPublisher {
         self.recent.wake_watches();
         self.caches.deadlines.reset(state.log_time_ms);
         self.show_leases(state);
-        self.forget_summaries();
+        self.forget_slots();
     }
 
     /// Returns true if readers see this state.
@@ -107,9 +107,10 @@ impl ViewPublisher {
             }
     }
 
-    /// Forgets the summaries of ranges, because the machine may have other slots now.
-    pub fn forget_summaries(&self) {
+    /// Forgets the summaries of ranges and the versions of keys, because the machine may have other slots now.
+    pub fn forget_slots(&self) {
         self.caches.summaries.clear();
+        self.caches.history.forget_versions();
     }
 
     /// Gives the recent events and the large caches another size.

@@ -329,6 +329,9 @@ fn a_reconciliation_leaves_a_parent_with_the_map_and_the_seed_of_its_children() 
             for command in [ShardCommand::Split(4), prepared] {
                 apply(&mut system, command.encode()).await.unwrap().unwrap();
             }
+            let (reader, key) = (parent.reader(), Bytes::from(KEYS[0]));
+            let cached = reader.version(&reader.steady().await, &key, 2).await;
+            assert!(cached.unwrap().is_some() && reader.has_version(&key, 2));
             if has_map {
                 let map = directive_after(&system, parent.revision());
                 apply(&mut parent, map).await.unwrap().unwrap();
@@ -343,6 +346,7 @@ fn a_reconciliation_leaves_a_parent_with_the_map_and_the_seed_of_its_children() 
             assert_eq!(seed.role.slot_map(), system.state.role.slot_map());
             assert_eq!(parent.state.role.slot_map(), system.state.role.slot_map());
             assert_eq!(parent.revision(), at);
+            assert!(!reader.has_version(&key, 2), "a child may have the key");
         });
     }
 }

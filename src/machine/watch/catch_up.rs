@@ -61,6 +61,11 @@ impl HistoryCache {
         }
     }
 
+    /// Forgets the versions, some of which may be of keys that a split has taken.
+    pub fn forget_versions(&self) {
+        self.versions.lock().clear();
+    }
+
     /// Empties the cache, and gives it another size.
     pub fn resize(&self, bytes_max: usize) {
         let empty = HistoryCache::new(bytes_max);
@@ -129,7 +134,8 @@ impl Reader {
         }
         let key = Bytes::copy_from_slice(key);
         let kv = self.read_version(view, &key, at).await?;
-        if at <= view.revision && self.is_valid(view, at) {
+        let is_same_map = self.view.borrow().map == view.map;
+        if at <= view.revision && is_same_map && self.is_valid(view, at) {
             versions.lock().insert((at, key), kv.clone());
         }
         Ok(kv)
