@@ -134,6 +134,10 @@ async fn the_removal_of_a_running_member_does_not_stop_that_of_a_dead_one() {
     ];
     let mut cluster = Cluster::start_with("shard-rescue", 4, &slow_moves);
     await_map(&cluster, 0, |map| has_loads(map, &[3; 4])).await;
+    for at in 0..4 {
+        // A replica that lingers after the split would need no snapshot.
+        await_files(&cluster, at, 3).await;
+    }
     let mut client = cluster.client(0);
     let mut rng = sisyphus::rng::Rng::new(1);
     for number in 0..40 {
