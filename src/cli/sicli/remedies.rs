@@ -2,8 +2,6 @@
 //!
 //! etcd's clients tell errors apart by their texts, so the server cannot improve those. The texts identify the kinds here too.
 
-use sisyphus_cluster::REMOVAL_WAITS;
-
 use super::{CommandError, USAGE};
 
 /// A kind of error.
@@ -103,23 +101,30 @@ const KINDS: [ErrorKind; 13] = [
     ),
 ];
 
-/// Adds the remedy to the error of a command that has used a cluster.
+/// Parts of the remedies that servers add themselves. They know more of the cause than its kind.
+const ADVICE: [&str; 2] = ["`sicli ", "repeat the request"];
+
+/// Adds the remedy to the error of a command that has used a cluster, unless it has one.
 pub(super) fn with_remedy(mut error: CommandError) -> CommandError {
     let is_named = |kind: &&ErrorKind| kind.texts.iter().any(|it| error.message.contains(it));
     // Any other negative result may quote a key.
     let is_of_cluster = error.code >= USAGE || error.message.contains("rejected the request");
-    let lacks_remedy = is_of_cluster && !error.message.contains(REMOVAL_WAITS);
-    if let Some(kind) = KINDS.iter().find(is_named).filter(|_| lacks_remedy) {
+    let Some(kind) = KINDS.iter().find(is_named).filter(|_| is_of_cluster) else {
+        return error;
+    };
+    if kind.is_usage {
+        error.code = error.code.min(USAGE);
+    }
+    if !ADVICE.iter().any(|it| error.message.contains(it)) {
         error.message = format!("{}; {}", error.message, kind.remedy);
-        if kind.is_usage {
-            error.code = error.code.min(USAGE);
-        }
     }
     error
 }
 
 #[cfg(test)]
 mod tests {
+    use sisyphus_cluster::Reason;
+
     use super::{super::UNKNOWN, *};
 
     #[test]
@@ -131,7 +136,12 @@ mod tests {
         assert!(alone.code == UNKNOWN && alone.message.ends_with("nodes are missing"));
         let file = "backups: Permission denied (os error 13)";
         assert_eq!(explained(file).message, file);
-        let advised = format!("a:1: request timed out ({REMOVAL_WAITS}: add a member)");
+        let advised = "a:1: request timed out (see `sicli cluster health`)";
+        assert_eq!(explained(advised).message, advised);
+        let waits = Reason::RemovalWaits("add a member".to_owned());
+        let advised = format!("a:1: request timed out ({waits})");
         assert_eq!(explained(&advised).message, advised);
+        let both = "a:1: see `sicli shard list`; b:1: etcdserver: permission denied";
+        assert_eq!(explained(both).code, USAGE);
     }
 }
