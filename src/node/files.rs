@@ -73,15 +73,8 @@ pub(crate) async fn files(disk: &Arc<dyn Disk>, dir: &str) -> DiskResult<Vec<Str
     }
 }
 
-/// Creates a hard link, unless it exists or its file is gone. An open log or engine removes files at any time.
-async fn link(disk: &Arc<dyn Disk>, from: &str, to: &str) -> DiskResult<()> {
-    match disk.link(from, to).await {
-        Err(error) if error.kind == ErrorKind::AlreadyExists || is_absent(&error) => Ok(()),
-        linked => linked,
-    }
-}
-
 /// Links these files of `dir` to `kept`, a directory in a top-level one, durably. Files that are there already stay.
+/// Returns the error of a file that is gone only after all others are linked.
 pub(crate) async fn link_all(
     disk: &Arc<dyn Disk>,
     dir: &str,
@@ -89,13 +82,19 @@ pub(crate) async fn link_all(
     kept: &str,
 ) -> DiskResult<()> {
     disk.create_dir(kept).await?;
+    let mut result = Ok(());
     for name in names {
-        link(disk, &format!("{dir}/{name}"), &format!("{kept}/{name}")).await?;
+        let (from, to) = (format!("{dir}/{name}"), format!("{kept}/{name}"));
+        match disk.link(&from, &to).await {
+            Err(error) if error.kind == ErrorKind::AlreadyExists => {}
+            Err(error) if is_absent(&error) => result = Err(error),
+            linked => linked?,
+        }
     }
     for dir in [kept, parent(kept), ""] {
         disk.sync_dir(dir).await?;
     }
-    Ok(())
+    result
 }
 
 /// Removes all files in a directory, durably.

@@ -19,7 +19,8 @@ use crate::{
     node::{
         FailureReason, LOG_DIR, StartError,
         files::{
-            OLD_FILES, create_mark, files, has_mark, link_all, read_mark, remove_files, remove_mark,
+            OLD_FILES, create_mark, files, has_mark, is_absent, link_all, read_mark, remove_files,
+            remove_mark,
         },
         log_store::damaged_log,
         shard::{SYSTEM, shard_dir},
@@ -212,7 +213,11 @@ impl RepairMarks {
     /// Links the files of `dir` to a directory of the same name in `keeper`.
     async fn keep_files(&self, dir: &str, keeper: &str) -> DiskResult<()> {
         let names = files(&self.disk, dir).await?;
-        link_all(&self.disk, dir, &names, &format!("{keeper}/{dir}")).await
+        match link_all(&self.disk, dir, &names, &format!("{keeper}/{dir}")).await {
+            // An open log or engine removes files at any time.
+            Err(error) if is_absent(&error) => Ok(()),
+            linked => linked,
+        }
     }
 
     fn of_cause(&self, cause: RepairCause) -> String {
