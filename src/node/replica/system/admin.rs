@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 
 use super::departures::Departures;
 use crate::{
-    cluster::{
-        AdminCommand, AdminError, AdminErrorKind, LeaderView, MembershipPlan, Reason, Roster, plan,
-    },
+    cluster::{AdminCommand, AdminError, AdminErrorKind, LeaderView, MembershipPlan, Roster, plan},
     env::task::watch,
     machine::{Caller, Command, MoveObstacle, Reader, Request},
     node::{
@@ -84,6 +82,7 @@ impl Admin {
             return RequestStep::NotLeader(group.raft.leader());
         }
         let (user, text) = (caller.name(), command.to_string());
+        let departure = self.departures.proposed();
         let step = match command {
             // Until then it may not know the latest users.
             _ if *caller != Caller::Cluster && !group.has_applied_own_term() => {
@@ -114,6 +113,9 @@ impl Admin {
             RequestStep::Settled(LeaderResult::Rejected(error)) => {
                 tracing::warn!(target: "audit", user, "refused to {text}: {error}");
             }
+            // A removal is repeated while it waits. It begins when its member is told to leave the shards.
+            RequestStep::Settled(LeaderResult::NotDone(_))
+                if self.departures.proposed() == departure => {}
             RequestStep::Proposed(_) | RequestStep::Settled(_) => {
                 tracing::info!(target: "audit", user, "began to {text}");
             }
@@ -165,14 +167,8 @@ impl Admin {
             _ => None,
         });
         let removed = BTreeSet::from_iter(removed);
-        let lacks_answers = !removed.iter().all(|id| group.can_do_without(*id));
-        // A departure outlasts many polls, and says more than one that has just begun.
-        let delay = if !lacks_answers || self.departures.are_leaving(&removed) {
-            (self.departures).delays(group, proposer, removed, &view.active, obstacle)
-        } else {
-            None
-        };
-        if let Some(reason) = delay.or(lacks_answers.then_some(Reason::UnansweredPoll)) {
+        let delay = (self.departures).delays(group, proposer, removed, &view.active, obstacle);
+        if let Some(reason) = delay {
             return RequestStep::Settled(LeaderResult::NotDone(reason));
         }
         let taken = match planned {

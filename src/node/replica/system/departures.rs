@@ -45,15 +45,34 @@ impl Departures {
         }
     }
 
-    /// Returns true if these members are leaving the shards.
-    pub fn are_leaving(&self, members: &BTreeSet<NodeId>) -> bool {
-        let are_leaving = |order: &ShardOrder| members.is_subset(order.placement().leaving());
-        self.reader.with_order(are_leaving) == Some(true)
+    /// Returns the index of the last departure that was proposed here.
+    pub fn proposed(&self) -> Index {
+        self.proposed
     }
 
     /// Returns the reason why these members cannot be removed yet, and has them leave the shards. `None` if they can.
     /// The `active` members have lately answered this leader. The `obstacle` names a shard that the leaving ones cannot leave.
     pub fn delays(
+        &mut self,
+        group: &mut RaftGroup,
+        proposer: &mut Proposer,
+        removed: BTreeSet<NodeId>,
+        active: &BTreeSet<NodeId>,
+        obstacle: Option<(ShardId, MoveObstacle)>,
+    ) -> Option<Reason> {
+        let is_answered = removed.iter().all(|id| group.can_do_without(*id));
+        let poll = (!is_answered).then_some(Reason::UnansweredPoll);
+        let has_begun = |order: &ShardOrder| removed.is_subset(order.placement().leaving());
+        if !is_answered && self.reader.with_order(has_begun) != Some(true) {
+            return poll;
+        }
+        // A departure outlasts many polls, and says more than one that has just begun.
+        self.leave_shards(group, proposer, removed, active, obstacle)
+            .or(poll)
+    }
+
+    /// Has these members leave the shards, and returns the reason why they have not yet.
+    fn leave_shards(
         &mut self,
         group: &mut RaftGroup,
         proposer: &mut Proposer,
