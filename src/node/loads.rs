@@ -103,11 +103,12 @@ impl MemberLoads {
         }
     }
 
-    /// Records a tick of this node, which should have another one after `interval`.
-    pub fn record_tick(&mut self, now_us: u64, interval: Duration) {
+    /// Records a tick of this node, which should have another one after `interval`. Returns true if reports are due.
+    pub fn record_tick(&mut self, now_us: u64, interval: Duration) -> bool {
         let next_us = now_us + interval.as_micros() as u64;
         let due_us = self.next_tick_us.replace(next_us).unwrap_or(now_us);
         self.stall_us = self.stall_us.max(now_us.saturating_sub(due_us));
+        now_us >= self.next_report_us
     }
 
     /// Records the report of a peer.
@@ -119,11 +120,6 @@ impl MemberLoads {
         member.load = report.load;
         member.sent_us = report.sent_us;
         member.arrived_us = now_us;
-    }
-
-    /// Returns true if it is time for the next reports.
-    pub fn is_report_due(&self, now_us: u64) -> bool {
-        now_us >= self.next_report_us
     }
 
     /// Completes the load of this node with its delay, and returns the report for each of the other members.

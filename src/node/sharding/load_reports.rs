@@ -25,8 +25,8 @@ impl Sharding {
         let own = self.id();
         let now_us = node.clock.now_us();
         let tick = Duration::from_millis(node.config.limits.tick_ms);
-        node.findings.loads.lock().record_tick(now_us, tick);
-        if !node.findings.loads.lock().is_report_due(now_us) {
+        let is_due = node.findings.loads.lock().record_tick(now_us, tick);
+        if !is_due {
             return;
         }
         let load = self.load();
