@@ -93,7 +93,7 @@ impl ViewPublisher {
         self.recent.wake_watches();
         self.caches.deadlines.reset(state.log_time_ms);
         self.show_leases(state);
-        self.forget_slots();
+        self.forget_cached_keys();
     }
 
     /// Returns true if readers see this state.
@@ -107,8 +107,8 @@ impl ViewPublisher {
             }
     }
 
-    /// Forgets the summaries of ranges and the versions of keys, because the machine may have other slots now.
-    pub fn forget_slots(&self) {
+    /// Forgets the summaries of ranges and the versions of keys, because the machine has other slots or another state now.
+    pub fn forget_cached_keys(&self) {
         self.caches.summaries.clear();
         self.caches.history.forget_versions();
     }

@@ -50,7 +50,7 @@ impl Machine {
         if has_children {
             // The earlier events and summaries have keys that this shard no longer counts.
             self.publisher.recent().reset(revision);
-            self.publisher.forget_slots();
+            self.publisher.forget_cached_keys();
             let role = ShardRole::Data(DataShard {
                 directive: revision,
                 ..own.clone()
