@@ -91,14 +91,14 @@ fn replay_cluster(plan: &Plan, trace: bool) -> Replayed {
     }
 }
 
-/// Returns a line for each way in which a run has demanded less, or more, than its plan suggests.
+/// Returns a line for each way in which a run has demanded less than its plan suggests.
 fn remarks(plan: &Plan, outcome: &RunOutcome) -> String {
     let mut text = String::new();
     for (place, fault) in plan.faults.iter().enumerate() {
         let remark = if !outcome.strikes.iter().any(|it| it.place == place) {
             "did not strike, for lack of a trigger, a target or time"
         } else if outcome.cut_short.contains(&place) {
-            "did not last, because the other nodes were no intact and settled majority"
+            "did not last: beside it, and the lasting faults before it, no intact and settled majority was left, or a link was cut"
         } else {
             continue;
         };
@@ -106,16 +106,6 @@ fn remarks(plan: &Plan, outcome: &RunOutcome) -> String {
     }
     if outcome.coverage.runs(WRITES_LOST) > 0 {
         text += &format!("{WRITES_LOST}: from then on it owed less, see {MANUAL}#losses\n");
-    }
-    let drawn = Plan::draw(plan.seed);
-    let is_heavier = plan.workload.clients > drawn.workload.clients
-        || plan.disk.sync_us_max > drawn.disk.sync_us_max
-        || plan.link.delay_us_max > drawn.link.delay_us_max;
-    if is_heavier && (outcome.violation.as_ref()).is_some_and(|it| it.oracle == "LIVE") {
-        text += &format!(
-            "the plan has more clients, or slower disks or links, than its seed, and may overload the cluster: see \
-             {MANUAL}#the-service-that-is-owed\n"
-        );
     }
     text
 }

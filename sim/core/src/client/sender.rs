@@ -18,7 +18,7 @@ use super::{connection::ClientConnection, messages};
 use crate::{
     api::with_identity,
     oracle::exchange::{ClientReply, ClientRequest, Freshness, ReportedAge, key_value},
-    plan::{ClientRole, HEALTHY_TIMEOUT_MS, Plan},
+    plan::{ClientRole, Plan},
     world::World,
 };
 
@@ -55,7 +55,7 @@ impl RequestSender {
     /// A sender whose timeout is long enough for a cluster whose majority is healthy.
     pub fn patient(plan: &Plan) -> Self {
         let usual = RequestSender::new(plan);
-        let ms = plan.workload.timeout_ms.max(HEALTHY_TIMEOUT_MS) + plan.delay_ms();
+        let ms = plan.workload.timeout_ms.max(plan.healthy_timeout_ms()) + plan.delay_ms();
         RequestSender {
             timeout: Duration::from_millis(ms),
             // The last checks of Redis clients require logins.

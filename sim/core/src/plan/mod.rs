@@ -79,7 +79,12 @@ const SYNCS_PER_STEP: u64 = 4;
 /// The timeout for requests to a healthy cluster, in milliseconds. A request through a follower takes six messages and two syncs
 /// in sequence: about 80 ms with the slowest links and drives that are drawn for a healthy cluster. This is
 /// several times that.
-pub(crate) const HEALTHY_TIMEOUT_MS: u64 = 400;
+const HEALTHY_TIMEOUT_MS: u64 = 400;
+
+/// The heaviest load that is drawn for a healthy cluster: its clients, its slowest sync and its slowest link.
+const HEALTHY_CLIENTS: u64 = 8;
+const HEALTHY_SYNC_US: u64 = 8_000;
+const HEALTHY_DELAY_US: u64 = 10_000;
 
 /// The version of the format. Plans of version 1 are converted, and others are rejected.
 pub const VERSION: u32 = 2;
@@ -296,6 +301,14 @@ impl Plan {
     /// Returns the election timeout, in milliseconds.
     pub fn election_ms(&self) -> u64 {
         self.limits.tick_ms * u64::from(self.limits.election_ticks)
+    }
+
+    /// Returns the time within which a healthy cluster owes a response, in milliseconds. It grows with a load beyond that of seeds.
+    pub fn healthy_timeout_ms(&self) -> u64 {
+        let syncs = self.disk.sync_us_max.div_ceil(HEALTHY_SYNC_US);
+        let links = self.link.delay_us_max.div_ceil(HEALTHY_DELAY_US);
+        let queue = self.workload.clients.div_ceil(HEALTHY_CLIENTS);
+        (HEALTHY_TIMEOUT_MS * queue.max(1)).saturating_mul(syncs.max(links).max(1))
     }
 
     /// Returns the time that the faults which never end may add to a request, in milliseconds.

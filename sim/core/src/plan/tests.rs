@@ -238,3 +238,15 @@ fn without_a_script_clients_run_the_whole_workload() {
     assert!(plan.agenda(2).is_empty());
     assert_eq!(Plan::parse(&plan.to_json()), Ok(plan));
 }
+
+#[test]
+fn only_a_load_beyond_that_of_seeds_extends_the_owed_timeout() {
+    for seed in 0..200 {
+        assert_eq!(Plan::draw(seed).healthy_timeout_ms(), 400, "seed {seed}");
+    }
+    let mut plan = Plan::draw(1);
+    plan.workload.clients = 40;
+    assert_eq!(plan.healthy_timeout_ms(), 2_000);
+    plan.disk.sync_us_max = 16_000;
+    assert_eq!(plan.healthy_timeout_ms(), 4_000);
+}

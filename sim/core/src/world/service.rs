@@ -11,7 +11,7 @@ use sisyphus::{gateway::SHARD, node::Node, types::NodeId};
 use super::World;
 use crate::{
     oracle::{OracleResult, Violation},
-    plan::{FaultKind, HEALTHY_TIMEOUT_MS},
+    plan::FaultKind,
 };
 
 /// The time from the first start of a new shard until it has a leader, in milliseconds, if a split does not wait for all
@@ -39,7 +39,7 @@ impl World {
                 it.has_caught_up() && it.cluster_version(SHARD) == it.supported_version()
             })
         };
-        let is_owed = timeout_ms >= HEALTHY_TIMEOUT_MS
+        let is_owed = timeout_ms >= self.plan.healthy_timeout_ms()
             && !self.plan.small_bounds
             && !self.plan.buggify
             && self.is_faultless()

@@ -39,8 +39,7 @@ use self::{
     models::{disk, limits, link, workload},
 };
 use super::{
-    ApiWorkload, Deployment, Fault, FaultKind, FaultTarget, HEALTHY_TIMEOUT_MS, Plan, Trigger,
-    Until, VERSION,
+    ApiWorkload, Deployment, Fault, FaultKind, FaultTarget, Plan, Trigger, Until, VERSION,
 };
 use crate::draw::{Stream, draw, log_uniform};
 
@@ -272,7 +271,7 @@ pub(super) fn plan(seed: u64) -> Plan {
     quiet_phase::add_finale(&mut plan, &mut part(103));
     if kinds.is_empty() {
         // Such clients are owed every response.
-        plan.workload.timeout_ms = plan.workload.timeout_ms.max(HEALTHY_TIMEOUT_MS);
+        plan.workload.timeout_ms = plan.workload.timeout_ms.max(plan.healthy_timeout_ms());
     }
     plan
 }

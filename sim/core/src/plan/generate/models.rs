@@ -4,7 +4,7 @@ use sisyphus::{config::Limits, rng::Rng};
 
 use crate::{
     draw::log_uniform,
-    plan::{DiskModel, LinkModel, Workload},
+    plan::{DiskModel, HEALTHY_CLIENTS, HEALTHY_DELAY_US, HEALTHY_SYNC_US, LinkModel, Workload},
 };
 
 /// The approximate number of operations in a run. More would cost the linearizability checker more time and
@@ -34,7 +34,7 @@ pub(super) fn limits(rng: &mut Rng) -> Limits {
 }
 
 pub(super) fn disk(rng: &mut Rng) -> DiskModel {
-    let sync_us_max = log_uniform(rng, 500, 8_000);
+    let sync_us_max = log_uniform(rng, 500, HEALTHY_SYNC_US);
     DiskModel {
         sync_us_min: sync_us_max / *rng.pick(&[1, 2, 10]),
         sync_us_max,
@@ -45,14 +45,16 @@ pub(super) fn disk(rng: &mut Rng) -> DiskModel {
 
 /// Draws a link without losses.
 pub(super) fn link(rng: &mut Rng) -> LinkModel {
-    let delay_us_max = log_uniform(rng, 500, 10_000);
+    let delay_us_max = log_uniform(rng, 500, HEALTHY_DELAY_US);
     LinkModel::reliable(delay_us_max / *rng.pick(&[1, 2, 10]), delay_us_max)
 }
 
 /// Draws clients that stay busy until the end of the fault phase, if nothing delays them.
 pub(super) fn workload(rng: &mut Rng, safety_ms: u64) -> Workload {
     // The maximum of two draws favours many clients, because some are always delayed.
-    let clients = rng.between(1, 8).max(rng.between(1, 8));
+    let clients = rng
+        .between(1, HEALTHY_CLIENTS)
+        .max(rng.between(1, HEALTHY_CLIENTS));
     // Some runs have few requests: then the logs are equal for a while, and any node may be elected.
     let think_ms_max = match rng.chance(0.15) {
         true => log_uniform(rng, 200, 2_000),
