@@ -11,9 +11,8 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use rustix::time::{ClockId, clock_gettime};
 
-use super::{MovableGroup, ServingThreads};
+use super::{GroupKind, MovableGroup, ServingThreads, accounting::thread_cpu_time};
 
 /// The time over which a load is measured.
 const INTERVAL: Duration = Duration::from_millis(50);
@@ -70,15 +69,16 @@ impl Balancer {
             thread,
             interval: 1,
             began: Instant::now(),
-            began_cpu: cpu_time(),
+            began_cpu: thread_cpu_time(),
             active: 0,
             moves: None,
         }
     }
 
     /// Creates a group on this thread.
-    pub fn new_group(&self) -> Arc<MovableGroup> {
+    pub fn new_group(&self, kind: GroupKind) -> Arc<MovableGroup> {
         Arc::new(MovableGroup {
+            kind,
             threads: self.threads.clone(),
             thread: AtomicUsize::new(self.thread),
             interval: AtomicU64::new(0),
@@ -104,7 +104,7 @@ impl Balancer {
     }
 
     fn begin_interval(&mut self, now: Instant) {
-        let cpu = cpu_time();
+        let cpu = thread_cpu_time();
         let load = cpu
             .saturating_sub(self.began_cpu)
             .div_duration_f64(now - self.began);
@@ -132,11 +132,4 @@ pub(super) fn plan_moves(loads: &[f64], thread: usize, active: usize) -> Option<
     let count = active.div_ceil(LEAVING_DIVISOR);
     // A single group would saturate any thread.
     (active > 1).then_some(GroupMoves { to, count })
-}
-
-/// Returns the CPU time of the calling thread.
-fn cpu_time() -> Duration {
-    clock_gettime(ClockId::ThreadCPUTime)
-        .try_into()
-        .unwrap_or_default()
 }

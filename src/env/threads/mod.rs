@@ -15,6 +15,7 @@
     reason = "env is the access to the environment"
 )]
 
+mod accounting;
 mod balance;
 #[cfg(test)]
 mod tests;
@@ -38,6 +39,7 @@ use tokio::{
     task::JoinSet,
 };
 
+pub use self::accounting::GroupKind;
 use self::balance::{Balancer, ThreadLoad};
 use super::on_drop::OnDrop;
 
@@ -63,6 +65,7 @@ struct ServingThreads {
 
 /// Tasks that move together.
 struct MovableGroup {
+    kind: GroupKind,
     threads: Arc<ServingThreads>,
     /// The number of its thread.
     thread: AtomicUsize,
@@ -103,9 +106,10 @@ pub fn single_runtime() -> io::Result<Runtime> {
 
 /// Lets a future, and the tasks that it spawns, move to another thread together.
 pub fn movable<T: Send + 'static>(
+    kind: GroupKind,
     future: impl Future<Output = T> + Send + 'static,
 ) -> BoxedFuture<T> {
-    let group = BALANCER.with_borrow(|balancer| balancer.as_ref().map(Balancer::new_group));
+    let group = BALANCER.with_borrow(|balancer| Some(balancer.as_ref()?.new_group(kind)));
     join(group, Box::pin(future))
 }
 
@@ -211,6 +215,6 @@ impl MovableGroup {
         }
         let mut outer = GROUP.replace(Some(self.clone()));
         let _restore = OnDrop(|| GROUP.set(outer.take()));
-        future.as_mut().poll(cx).map(Some)
+        self.kind.account(|| future.as_mut().poll(cx)).map(Some)
     }
 }

@@ -3,6 +3,8 @@
 use std::{thread::current, time::Duration};
 
 use super::{
+    GroupKind::{Applier, Connection, ReplicaLoop},
+    accounting::{POLLS_PER_SAMPLE, thread_cpu_time},
     balance::{GroupMoves, plan_moves},
     *,
 };
@@ -34,21 +36,23 @@ fn groups_leave_a_saturated_thread_and_return_when_the_load_falls() {
 
 #[test]
 fn a_task_follows_its_group_and_an_idle_group_returns() {
-    serving_runtime(3).unwrap().block_on(movable(async {
-        let first = current().id();
-        let child = spawn(async {
-            while current().name() != Some("serving-2") {
-                sleep(Duration::from_millis(1)).await;
+    serving_runtime(3)
+        .unwrap()
+        .block_on(movable(Connection, async {
+            let first = current().id();
+            let child = spawn(async {
+                while current().name() != Some("serving-2") {
+                    sleep(Duration::from_millis(1)).await;
+                }
+            });
+            while !child.is_finished() {
+                move_to(2).await;
             }
-        });
-        while !child.is_finished() {
-            move_to(2).await;
-        }
-        child.await.unwrap();
-        while current().id() != first {
-            sleep(Duration::from_millis(5)).await;
-        }
-    }));
+            child.await.unwrap();
+            while current().id() != first {
+                sleep(Duration::from_millis(5)).await;
+            }
+        }));
 }
 
 #[test]
@@ -56,7 +60,7 @@ fn a_task_that_is_aborted_on_another_thread_is_gone_when_it_has_been_awaited() {
     serving_runtime(2).unwrap().block_on(async {
         for _ in 0..100 {
             let (moved, state) = oneshot::channel();
-            let task = spawn(movable(async {
+            let task = spawn(movable(Connection, async {
                 let state = Arc::new(());
                 move_to(1).await;
                 moved.send(Arc::downgrade(&state)).unwrap();
@@ -77,7 +81,27 @@ fn an_output_and_a_panic_on_another_thread_reach_the_caller() {
             move_to(1).await;
             6 / divisor
         };
-        assert_eq!(spawn(movable(divide(2))).await, Ok(3));
-        assert_eq!(spawn(movable(divide(0))).await, Err(JoinError::Panicked));
+        assert_eq!(spawn(movable(Connection, divide(2))).await, Ok(3));
+        assert_eq!(
+            spawn(movable(Connection, divide(0))).await,
+            Err(JoinError::Panicked)
+        );
     });
+}
+
+#[test]
+fn the_cpu_time_of_a_group_and_its_tasks_counts_for_its_kind() {
+    const POLLS: u32 = 10 * POLLS_PER_SAMPLE;
+    const POLL_TIME: Duration = Duration::from_micros(100);
+    let work = async {
+        for _ in 0..POLLS {
+            let end = thread_cpu_time() + POLL_TIME;
+            while thread_cpu_time() < end {}
+            yield_now().await;
+        }
+    };
+    let group = async { movable(Applier, async { spawn(work).await }).await };
+    serving_runtime(2).unwrap().block_on(group).unwrap();
+    assert!(Applier.cpu_time() >= POLL_TIME * POLLS * 8 / 10);
+    assert_eq!(ReplicaLoop.cpu_time(), Duration::ZERO);
 }

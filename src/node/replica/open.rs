@@ -27,7 +27,7 @@ use super::{
 use crate::{
     cluster::Roster,
     env::{
-        Transport, movable, rare,
+        GroupKind, Transport, movable, rare,
         task::{Receiver, Sender, Tasks, channel, watch},
     },
     machine::{Machine, Reader},
@@ -156,8 +156,10 @@ impl Pipeline {
         restart: impl FnOnce(FailureReason) + Send + 'static,
     ) -> ReplicaTasks {
         let (mut applier, mut replica_loop) = (Tasks::default(), Tasks::default());
-        applier.spawn(movable(self.applier.run(self.completions, restart)));
-        replica_loop.spawn(movable(self.replica.run(self.inputs)));
+        let applying = self.applier.run(self.completions, restart);
+        applier.spawn(movable(GroupKind::Applier, applying));
+        let replicating = self.replica.run(self.inputs);
+        replica_loop.spawn(movable(GroupKind::ReplicaLoop, replicating));
         ReplicaTasks {
             applier,
             replica_loop,

@@ -42,7 +42,7 @@ mod unread;
 use std::{io, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
 use hyper::{HeaderMap, Request, Response};
-use sisyphus_env::movable;
+use sisyphus_env::{GroupKind, movable};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
@@ -241,7 +241,7 @@ impl<H: PortProtocol> ServerPort<H> {
                     let served = port
                         .clone()
                         .connected(stream, remote, slot, stopping.clone());
-                    connections.spawn(movable(served));
+                    connections.spawn(movable(GroupKind::Connection, served));
                 }
                 // The client has gone; the next one is not affected.
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}

@@ -61,10 +61,10 @@ pub(super) fn counter(
 }
 
 /// Encodes a counter for each value of a label.
-pub(super) fn counters<L: EncodeLabelValue>(
+pub(super) fn counters<L: EncodeLabelValue, V: EncodeCounterValue>(
     encoder: &mut DescriptorEncoder<'_>,
     (name, help): Description<'_>,
-    (label, values): (&str, impl IntoIterator<Item = (L, u64)>),
+    (label, values): (&str, impl IntoIterator<Item = (L, V)>),
 ) -> fmt::Result {
     let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
     for (of, value) in values {

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use prometheus_client::{collector::Collector, encoding::DescriptorEncoder};
+use sisyphus_env::GroupKind;
 
 use super::encode::encode;
 use crate::env::ProcessUsage;
@@ -17,9 +18,12 @@ impl Collector for ProcessCollector {
         let Some(usage) = ProcessUsage::measure() else {
             return Ok(());
         };
+        let groups = GroupKind::ALL.map(|kind| (kind.name(), kind.cpu_time().as_secs_f64()));
         encode! { encoder;
             /// CPU time of the process
             counter "process_cpu_seconds" = usage.cpu_seconds;
+            /// CPU time of the groups of tasks that move between threads, from a sample; 0 with one thread
+            counters "sisyphus_task_group_cpu_seconds" = ("group", groups);
             /// Start of the process, in seconds since 1970
             gauge "process_start_time_seconds" = usage.started_seconds;
             /// Memory of the process that is present in RAM
