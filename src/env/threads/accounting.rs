@@ -28,19 +28,27 @@ pub enum GroupKind {
     ReplicaLoop,
     /// The state machine of one shard, and the dispatch of its events.
     Applier,
-    /// The requests of one client, or the messages from one peer.
+    /// The encoding of the log that all shards share, without the calls that wait for the disk.
+    LogWriter,
+    /// The requests of one client, or the messages from or to one peer.
     Connection,
 }
 
 impl GroupKind {
     /// All kinds.
-    pub const ALL: [GroupKind; 3] = [Self::ReplicaLoop, Self::Applier, Self::Connection];
+    pub const ALL: [GroupKind; 4] = [
+        Self::ReplicaLoop,
+        Self::Applier,
+        Self::LogWriter,
+        Self::Connection,
+    ];
 
     /// Returns its name in metrics.
     pub fn name(self) -> &'static str {
         match self {
             GroupKind::ReplicaLoop => "replica-loop",
             GroupKind::Applier => "applier",
+            GroupKind::LogWriter => "log-writer",
             GroupKind::Connection => "connections",
         }
     }
@@ -53,10 +61,12 @@ impl GroupKind {
     /// Makes one poll of such a group, and accounts for it.
     pub(super) fn account<T>(self, poll: impl FnOnce() -> T) -> T {
         POLLS.set((POLLS.get() + 1) % POLLS_PER_SAMPLE);
-        let before = (POLLS.get() == 0).then(thread_cpu_time);
+        let before = (POLLS.get() == 0).then(|| [thread_cpu_time(), thread_cpu_time()]);
         let polled = poll();
-        if let Some(before) = before {
-            let used = thread_cpu_time().saturating_sub(before) * POLLS_PER_SAMPLE;
+        if let Some([first, second]) = before {
+            // A reading takes as long as a short poll, and the other polls have none.
+            let reading = second.saturating_sub(first);
+            let used = thread_cpu_time().saturating_sub(second + reading) * POLLS_PER_SAMPLE;
             CPU_NS[self as usize].fetch_add(used.as_nanos() as u64, Relaxed);
         }
         polled

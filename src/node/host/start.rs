@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use parking_lot::Mutex;
-use sisyphus_env::task::boxed;
+use sisyphus_env::{GroupKind, movable, task::boxed};
 
 use super::upkeep;
 use crate::{
@@ -87,7 +87,7 @@ impl Node {
             }
             let (marked, is_marked) = watch::channel(false);
             let mut common = Tasks::default();
-            common.spawn(writer.run());
+            common.spawn(movable(GroupKind::LogWriter, writer.run()));
             common.spawn(space.run());
             common.spawn(upkeep::run(node.clone(), sharding.clone(), marked));
             sharding.start(system);

@@ -19,8 +19,8 @@ use super::{
 use crate::{
     cluster::{ClusterView, Directory, PeerRejection, SIGN_OF_LIFE_INTERVAL, StatedOrigin},
     env::{
-        Clock, Lane, Transport,
-        task::{Tasks, select, timeout, watch},
+        Clock, GroupKind, Lane, Transport, movable,
+        task::{Tasks, select, spawn, timeout, watch},
     },
     proto::peer::peer_client::PeerClient,
     tls::{self, Security},
@@ -176,7 +176,7 @@ fn connect(to: NodeId, dialer: &PeerDialer, queues: &LaneQueues) -> PeerStreams 
             queue,
             dialer: dialer.clone(),
         };
-        tasks.spawn(task.run());
+        tasks.spawn(movable(GroupKind::Connection, task.run()));
     }
     PeerStreams {
         _tasks: tasks,
@@ -366,8 +366,19 @@ fn printable(text: &str) -> String {
     text.take(REASON_CHARS_MAX).collect()
 }
 
+/// Starts the tasks of a connection in the group of its lane, so that they change threads together.
+#[derive(Clone)]
+struct LaneExecutor;
+
+impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for LaneExecutor {
+    fn execute(&self, future: F) {
+        spawn(future);
+    }
+}
+
 fn configure(endpoint: transport::Endpoint) -> transport::Endpoint {
     endpoint
+        .executor(LaneExecutor)
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
         .http2_keep_alive_interval(KEEP_ALIVE)
