@@ -7,6 +7,8 @@ use std::{
     process::{Child, Command},
 };
 
+use rustix::process::{Pid, Signal, kill_process};
+
 use crate::Result;
 
 /// The usual number of nodes.
@@ -38,6 +40,8 @@ pub struct Cluster {
     pub endpoints: Vec<String>,
     /// The address of the first node for Redis clients.
     pub redis_address: String,
+    /// True if the processes are etcd's.
+    pub is_etcd: bool,
     processes: Vec<Child>,
     dir: PathBuf,
 }
@@ -92,6 +96,7 @@ impl Cluster {
         let mut cluster = Cluster {
             redis_address: peers.remove(0),
             endpoints: peers.split_off(settings.nodes),
+            is_etcd: matches!(program, Program::Etcd(_)),
             processes: Vec::new(),
             dir: parent.join(format!("workloads.{}", std::process::id())),
         };
@@ -103,7 +108,7 @@ impl Cluster {
                 .args(&settings.flags)
                 .arg("--data-dir")
                 .arg(cluster.dir.join(node.to_string()));
-            if node == 0 && matches!(program, Program::Sisyphus(_)) {
+            if node == 0 && !cluster.is_etcd {
                 command.args(["--listen-resp", &cluster.redis_address]);
             }
             if let Some(threads) = settings.threads {
@@ -120,6 +125,18 @@ impl Cluster {
     /// Returns the output of a node so far. Nodes are counted from 0.
     pub fn log(&self, node: usize) -> String {
         fs::read_to_string(self.dir.join(format!("{node}.log"))).unwrap_or_default()
+    }
+
+    /// Stops the nodes with SIGTERM, one after the other. Errors: one has failed.
+    pub fn stop(mut self) -> Result<()> {
+        for process in &mut self.processes {
+            kill_process(Pid::from_child(process), Signal::TERM)?;
+            let status = process.wait()?;
+            if !status.success() {
+                return Err(format!("a node has ended with {status}").into());
+            }
+        }
+        Ok(())
     }
 
     /// The ids of the processes.

@@ -10,7 +10,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures_util::future::try_join_all;
 use sisyphus_proto::generated::etcdserverpb::{
     CompactionRequest, Compare, PutRequest, RangeRequest, RequestOp, TxnRequest,
     WatchCreateRequest,
@@ -24,9 +23,9 @@ use crate::{
     counts::CountedEvent,
     figure, leases,
     lists::by_pages,
-    load::{each, expect, p99_ms, scatter},
+    load::{background_work, each, expect, p99_ms, scatter, together},
     store::{Store, prefix, value},
-    usage::LoadMeter,
+    usage::{GeneratorMeter, LoadMeter},
     watches::{Stream, watch_of},
 };
 
@@ -46,8 +45,11 @@ pub const MIX_LOADS: u32 = 3;
 /// The p99 until the event that a rate within the capacity must keep, in milliseconds.
 const CAPACITY_P99_MS: f64 = 250.0;
 
-/// The number of trials that narrow the capacity down, after one rate has been too high.
-const BISECTIONS: usize = 3;
+/// The shortest trial of a rate. It has two compactions of the history, and writes enough for compactions of tables.
+const TRIAL_TIME_MIN: Duration = Duration::from_secs(30);
+
+/// The capacity is known when a rate of at most this multiple has been too high.
+const CAPACITY_STEP: f64 = 1.05;
 
 /// The lowest rate that is tried.
 const RATE_MIN: f64 = 100.0;
@@ -66,6 +68,8 @@ pub struct Mix<'a> {
     /// The latency of each update.
     pub updates: RefCell<Vec<Duration>>,
     events: RefCell<Vec<Duration>>,
+    /// The number of updates of the present run that took longer than [`CAPACITY_P99_MS`].
+    late: Cell<usize>,
     /// The lease of the events of Kubernetes.
     lease: i64,
 }
@@ -76,6 +80,8 @@ pub struct UpdateSchedule {
     began: Instant,
     interval: Duration,
     count: usize,
+    /// The number of late updates after which the others are left out.
+    late_max: usize,
 }
 
 impl UpdateSchedule {
@@ -85,6 +91,7 @@ impl UpdateSchedule {
             began: Instant::now(),
             interval: Duration::from_secs_f64(1.0 / rate),
             count: (rate * time.as_secs_f64()) as usize,
+            late_max: usize::MAX,
         }
     }
 }
@@ -102,47 +109,37 @@ fn key(object: usize) -> String {
 }
 
 /// Measures the mix. Latencies count from the time at which a request was due.
-pub async fn mix(store: &Store, size: Size) -> Result<Vec<Figure>> {
+pub async fn mix(store: &Store, size: Size, rate: f64) -> Result<Vec<Figure>> {
     let mix = Mix::prepare(store, size).await?;
-    let mut figures = mix.run(UPDATES_PER_S, size.load * MIX_LOADS, None).await?;
+    let mut figures = mix.run(rate, size.load * MIX_LOADS, None).await?;
     figures.extend([
         figure("p99 of updates", "ms", p99_ms(mix.updates.take())),
         figure("p99 until the event", "ms", p99_ms(mix.events.take())),
     ]);
     for event in size.counted {
-        figures.extend(
-            mix.run(UPDATES_PER_S, size.load * MIX_LOADS, Some(event))
-                .await?,
-        );
+        figures.extend(mix.run(rate, size.load * MIX_LOADS, Some(event)).await?);
     }
     Ok(figures)
 }
 
-/// Measures the highest rate of updates whose events arrive in time. It doubles the rate until they are late, and then bisects.
+/// Measures the highest sustained rate of updates whose events arrive in time. It doubles the rate until they are late, and then bisects.
 pub async fn capacity(store: &Store, size: Size) -> Result<Vec<Figure>> {
     let mix = Mix::prepare(store, size).await?;
-    let keeps_up = async |rate: f64| -> Result<bool> {
-        mix.compact_all().await?;
-        mix.run(rate, size.load, None).await?;
-        // The events of the last updates may be missing, if those are late.
-        let p99 = p99_ms(mix.events.take()).max(p99_ms(mix.updates.take()));
-        Ok(p99 < CAPACITY_P99_MS)
-    };
-    let mut kept = 0.0;
-    let mut missed = UPDATES_PER_S;
-    while keeps_up(missed).await? {
-        kept = missed;
-        missed *= 2.0;
-    }
-    for _ in 0..BISECTIONS {
-        let rate = f64::midpoint(kept, missed).max(RATE_MIN);
-        if keeps_up(rate).await? {
-            kept = rate;
-        } else {
-            missed = rate;
+    let time = TRIAL_TIME_MIN.max(size.load * MIX_LOADS);
+    let (mut kept, mut missed) = (0.0, f64::INFINITY);
+    let (mut rate, mut figures) = (UPDATES_PER_S, Vec::new());
+    while missed > kept * CAPACITY_STEP {
+        match mix.try_rate(rate, time).await? {
+            Some(generator) => {
+                kept = rate;
+                figures = vec![figure("rate", "updates/s", rate), generator];
+            }
+            None if rate < RATE_MIN => return Err("no rate is low enough".into()),
+            None => missed = rate,
         }
+        rate = f64::midpoint(kept, missed).min(2.0 * rate);
     }
-    Ok(vec![figure("rate", "updates/s", kept)])
+    Ok(figures)
 }
 
 impl<'a> Mix<'a> {
@@ -154,6 +151,7 @@ impl<'a> Mix<'a> {
             due: RefCell::default(),
             updates: RefCell::default(),
             events: RefCell::default(),
+            late: Cell::new(0),
             lease: leases::grant(store, 0, 3_660).await?,
         };
         each(mix.revisions.len(), async |it| mix.update(it, it).await).await?;
@@ -167,6 +165,29 @@ impl<'a> Mix<'a> {
         time: Duration,
         counted: Option<&'static CountedEvent>,
     ) -> Result<Vec<Figure>> {
+        let streams = self.open_watches().await?;
+        let meter = LoadMeter::start(self.store.pids(), counted)?;
+        let schedule = UpdateSchedule::from_now(rate, time);
+        self.load(streams, schedule).await?;
+        meter.finish(schedule.count)
+    }
+
+    /// Returns the generator's share of the machine; `None` if the store does not keep up with this rate.
+    async fn try_rate(&self, rate: f64, time: Duration) -> Result<Option<Figure>> {
+        self.compact_all().await?;
+        background_work(self.store).await?;
+        let streams = self.open_watches().await?;
+        let generator = GeneratorMeter::start();
+        let mut schedule = UpdateSchedule::from_now(rate, time);
+        // With more, the p99 is too high whatever follows.
+        schedule.late_max = schedule.count / 100;
+        self.load(streams, schedule).await?;
+        // The events of the last updates may be missing, if those are late.
+        let p99 = p99_ms(self.events.take()).max(p99_ms(self.updates.take()));
+        Ok((p99 < CAPACITY_P99_MS).then(|| generator.finish()))
+    }
+
+    async fn open_watches(&self) -> Result<Vec<Stream>> {
         self.store.settle().await?;
         let mut streams = Vec::new();
         for number in 0..API_SERVERS * RESOURCES {
@@ -176,14 +197,17 @@ impl<'a> Mix<'a> {
             };
             streams.push(Stream::open(self.store, number, vec![watch]).await?);
         }
-        let meter = LoadMeter::start(self.store.pids(), counted)?;
-        let schedule = UpdateSchedule::from_now(rate, time);
+        Ok(streams)
+    }
+
+    /// Makes the updates, with the watches, lists and compactions beside them.
+    async fn load(&self, streams: Vec<Stream>, schedule: UpdateSchedule) -> Result<()> {
+        self.late.set(0);
         tokio::select! {
-            done = self.write_all(schedule) => done?,
-            failed = try_join_all(streams.into_iter().map(|it| self.watch(it))) => drop(failed?),
-            failed = self.list(schedule.began) => failed?,
+            done = self.write_all(schedule) => done,
+            failed = together(streams.into_iter().map(|it| self.watch(it))) => failed,
+            failed = self.list(schedule.began) => failed,
         }
-        meter.finish(schedule.count)
     }
 
     /// Discards the history, so that a trial does not pay for the earlier ones.
@@ -221,7 +245,7 @@ impl<'a> Mix<'a> {
                 ..RangeRequest::default()
             }))],
         };
-        let response = self.store.kv(number).txn(txn).await?.into_inner();
+        let response = self.store.txn(number, txn).await?;
         let header = response.header.filter(|_| response.succeeded);
         self.revisions[object].set(header.ok_or("an update has failed")?.revision);
         Ok(())
@@ -229,13 +253,13 @@ impl<'a> Mix<'a> {
 
     /// Makes the updates alone, without watches, lists and compactions.
     pub async fn write_all(&self, schedule: UpdateSchedule) -> Result<()> {
-        let writers = (0..WRITERS).map(|it| self.write(it, schedule));
-        try_join_all(writers).await.map(drop)
+        together((0..WRITERS).map(|it| self.write(it, schedule))).await
     }
 
     /// Makes one writer's share of the updates.
     async fn write(&self, writer: usize, schedule: UpdateSchedule) -> Result<()> {
-        for number in (writer..schedule.count).step_by(WRITERS) {
+        let numbers = (writer..schedule.count).step_by(WRITERS);
+        for number in numbers.take_while(|_| self.late.get() <= schedule.late_max) {
             let due = schedule.began + schedule.interval * number as u32;
             sleep_until(due.into()).await;
             let object =
@@ -254,7 +278,11 @@ impl<'a> Mix<'a> {
             }
             self.due.borrow_mut().insert(key(object).into(), due);
             self.update(object, number).await?;
-            self.updates.borrow_mut().push(due.elapsed());
+            let latency = due.elapsed();
+            self.updates.borrow_mut().push(latency);
+            if latency.as_secs_f64() * 1e3 >= CAPACITY_P99_MS {
+                self.late.update(|late| late + 1);
+            }
             if choice == (writer + 5) % 10 {
                 let event = PutRequest {
                     key: format!("/registry/events/default/{number}").into(),
@@ -262,7 +290,7 @@ impl<'a> Mix<'a> {
                     lease: self.lease,
                     ..PutRequest::default()
                 };
-                self.store.kv(number).put(event).await?;
+                self.store.send_put(number, event).await?;
             }
         }
         Ok(())

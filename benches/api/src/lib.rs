@@ -8,6 +8,7 @@
 
 pub mod cluster;
 pub mod counts;
+pub mod grpc;
 pub mod load;
 pub mod probes;
 pub mod signals;

@@ -2,12 +2,13 @@
 
 use std::{
     cell::{Cell, RefCell},
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
     time::{Duration, Instant},
 };
 
 use futures_util::{TryStreamExt, stream::FuturesUnordered};
 
-use crate::{Figure, Result, figure, store::Store};
+use crate::{Figure, Result, figure, store::Store, usage::GeneratorMeter};
 
 /// The number of clients that prepare a workload.
 const FILL_CLIENTS: usize = 256;
@@ -22,9 +23,13 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest wait for that.
 const IDLE_WAIT_MAX: Duration = Duration::from_secs(300);
 
+/// The seed of all keys, sizes and values of this process. To be set before the first of them.
+pub static SEED: AtomicU64 = AtomicU64::new(0);
+
 /// Maps numbers to numbers that look random (the finaliser of SplitMix64).
 pub fn scatter(number: usize) -> u64 {
-    let mut bits = (number as u64).wrapping_add(0x9e37_79b9_7f4a_7c15);
+    let offset = (SEED.load(Relaxed) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    let mut bits = (number as u64).wrapping_add(offset);
     bits = (bits ^ bits >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     bits = (bits ^ bits >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
     bits ^ bits >> 31
@@ -38,7 +43,9 @@ pub fn p99_ms(mut latencies: Vec<Duration>) -> f64 {
 }
 
 /// Runs clients until all have ended or one fails. Only those that can continue are polled.
-async fn together(clients: impl Iterator<Item = impl Future<Output = Result<()>>>) -> Result<()> {
+pub async fn together(
+    clients: impl Iterator<Item = impl Future<Output = Result<()>>>,
+) -> Result<()> {
     FuturesUnordered::from_iter(clients).try_collect().await
 }
 
@@ -55,15 +62,16 @@ pub async fn each(count: usize, operation: impl AsyncFn(usize) -> Result<()>) ->
 }
 
 /// Has each client repeat an operation without a pause. It receives the client and a number that no other call has.
-/// Returns the rate, the p99, and the CPU time of all servers for one operation.
+/// Returns the rate, the p99, the generator's share, and the CPU time of all servers for one operation.
 pub async fn closed_loop(
     store: &Store,
     clients: usize,
     duration: Duration,
     operation: impl AsyncFn(usize, usize) -> Result<()>,
-) -> Result<[Figure; 3]> {
+) -> Result<[Figure; 4]> {
     let (latencies, next) = (RefCell::new(Vec::new()), Cell::new(0));
     let (began, cpu) = (Instant::now(), store.cpu_s());
+    let generator = GeneratorMeter::start();
     let client = async |client| -> Result<()> {
         while began.elapsed() < duration {
             let sent = Instant::now();
@@ -77,6 +85,7 @@ pub async fn closed_loop(
     Ok([
         figure("rate", "1/s", count / began.elapsed().as_secs_f64()),
         figure("p99", "ms", p99_ms(latencies.take())),
+        generator.finish(),
         figure("CPU", "us", (store.cpu_s() - cpu) * 1e6 / count),
     ])
 }

@@ -7,6 +7,7 @@
     reason = "a benchmark needs clocks, files and tasks"
 )]
 
+mod ceiling;
 mod chart;
 mod floor;
 mod kubernetes;
@@ -19,7 +20,7 @@ mod watches;
 mod workloads;
 mod writes;
 
-use std::{path::PathBuf, time::Duration};
+use std::{path::PathBuf, sync::atomic::Ordering::Relaxed, time::Duration};
 
 use clap::{Parser, builder::RangedU64ValueParser};
 use sisyphus_bench_api::{
@@ -27,14 +28,17 @@ use sisyphus_bench_api::{
 };
 
 use self::{
-    cluster::{Cluster, NODES, Program, Settings},
+    cluster::{Cluster, Program, Settings},
     counts::CountedEvent,
     probes::Probes,
     store::Store,
     table::WorkloadResult,
     usage::peak_memory_mib,
-    workloads::{Baseline, INCREMENTS, WORKLOADS, Workload},
+    workloads::{Baseline, INCREMENTS, TRAINING, TRAINING_SCALE, WORKLOADS, Workload},
 };
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Measures real workloads beside etcd.
 #[derive(Clone, Debug, Parser)]
@@ -68,6 +72,9 @@ struct Options {
     /// Measures a mirror of etcd instead of the workloads, in one round at the first scale
     #[arg(long, requires = "etcd", conflicts_with = "counts")]
     mirror: bool,
+    /// Measures nothing: runs workloads with other sizes and seeds, for the profile of an instrumented server
+    #[arg(long, conflicts_with_all = ["etcd", "counts", "only", "scale", "rounds"])]
+    train: bool,
     /// Draws the ratios to etcd into this SVG file
     #[arg(long, value_name = "FILE", requires = "etcd")]
     chart: Option<PathBuf>,
@@ -131,6 +138,9 @@ async fn compare(options: Options) -> Result<()> {
     if options.mirror {
         return benchmark.measure_mirror().await;
     }
+    if options.train {
+        return benchmark.train().await;
+    }
     print!("{}", table::heading(&options.scale));
     let is_chosen = |it: &&Workload| options.only.iter().any(|text| it.name.contains(text));
     let mut results = Vec::new();
@@ -167,6 +177,23 @@ impl BenchmarkRun {
         let running = mirror::measure(programs, &self.options.dir, size, print);
         let ended = self.signals.interrupt(running).await;
         ended.unwrap_or_else(|| std::process::exit(130))
+    }
+
+    /// Runs each workload of the training once.
+    async fn train(&mut self) -> Result<()> {
+        load::SEED.store(1, Relaxed);
+        let size = Size {
+            scale: TRAINING_SCALE,
+            load: Duration::from_secs(self.options.seconds),
+            counted: &[],
+        };
+        for workload in TRAINING {
+            println!("{}", workload.name);
+            let running = run(&self.sisyphus, &self.options, *workload, size);
+            let ended = self.signals.interrupt(running).await;
+            ended.unwrap_or_else(|| std::process::exit(130))?;
+        }
+        Ok(())
     }
 
     /// Runs all rounds of a workload, in turns with its baselines.
@@ -237,15 +264,19 @@ async fn run(
     workload: Workload,
     size: Size,
 ) -> Result<Vec<Figure>> {
+    let flags = match program {
+        Program::Sisyphus(_) => &[],
+        Program::Etcd(_) => workload.etcd_flags,
+    };
     let settings = Settings {
-        nodes: NODES,
+        nodes: workload.nodes,
         threads: workload.threads,
-        flags: Vec::new(),
+        flags: flags.iter().map(ToString::to_string).collect(),
     };
     let cluster = Cluster::start(program, &settings, &options.dir)?;
     let store = Store::connect(&cluster).await?;
     let term = store.term().await?;
-    let is_probed = options.probes && matches!(program, Program::Sisyphus(_));
+    let is_probed = options.probes && !cluster.is_etcd;
     let probes = is_probed.then(|| Probes::start(&cluster));
     let mut figures = (workload.load)(&store, size).await?;
     // A server that is slowed down by counting needs more.
@@ -259,6 +290,11 @@ async fn run(
     figures.push(figure("elections", "", (store.term().await? - term) as f64));
     if let Some(probes) = probes {
         figures.extend(probes.finish()?);
+    }
+    // A process writes its profile when it exits.
+    if options.train {
+        drop(store);
+        tokio::task::spawn_blocking(|| cluster.stop()).await??;
     }
     Ok(figures)
 }

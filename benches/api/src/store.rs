@@ -7,15 +7,20 @@ use std::{
 
 use bytes::Bytes;
 use sisyphus_proto::generated::etcdserverpb::{
-    PutRequest, RangeRequest, RangeResponse, RequestOp, TxnRequest, kv_client::KvClient,
-    request_op::Request,
+    PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse,
+    kv_client::KvClient, request_op::Request,
 };
 use tonic::transport::{Channel, Endpoint};
 
-use crate::{Result, cluster::Cluster, load, usage::cpu_s};
+use crate::{Result, cluster::Cluster, grpc::Connection, load, usage::cpu_s};
 
 /// The number of connections to each endpoint. An HTTP/2 connection has a limited number of streams.
 const CONNECTIONS: usize = 8;
+
+/// The paths of methods.
+const PUT: &str = "/etcdserverpb.KV/Put";
+const RANGE: &str = "/etcdserverpb.KV/Range";
+const TXN: &str = "/etcdserverpb.KV/Txn";
 
 /// The maximum size of a response in bytes.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
@@ -51,11 +56,37 @@ pub fn prefix(folder: &str) -> RangeRequest {
     }
 }
 
+/// Returns a connection to a node as soon as that executes a write.
+async fn await_service(endpoint: &str, until: Instant) -> Result<Connection> {
+    let attempt = async || {
+        let connection = Connection::open(endpoint).await?;
+        let request = PutRequest {
+            key: "started".into(),
+            ..PutRequest::default()
+        };
+        connection.call::<PutResponse>(PUT, request).await?;
+        Ok(connection)
+    };
+    loop {
+        match attempt().await {
+            Err(_) if Instant::now() < until => tokio::time::sleep(Duration::from_millis(50)).await,
+            ended => return ended,
+        }
+    }
+}
+
 /// A store with connections to all of its nodes. Clones share them.
 #[derive(Clone)]
 pub struct Store {
+    /// The connections for frequent requests.
+    connections: Arc<[Connection]>,
+    /// The complete clients for the others. Each connects at its first use.
     channels: Arc<[Channel]>,
     pids: Arc<[u32]>,
+    /// The addresses of the nodes for clients.
+    pub endpoints: Arc<[String]>,
+    /// True if the nodes are etcd's.
+    pub is_etcd: bool,
     /// The address of one node for Redis clients.
     pub redis_address: Arc<str>,
 }
@@ -63,31 +94,31 @@ pub struct Store {
 impl Store {
     /// Connects to a new cluster, and waits until all of its nodes serve.
     pub async fn connect(cluster: &Cluster) -> Result<Store> {
-        let mut channels = Vec::new();
+        let until = Instant::now() + START_TIME;
+        let (mut connections, mut channels) = (Vec::new(), Vec::new());
         for _ in 0..CONNECTIONS {
             for endpoint in &cluster.endpoints {
+                connections.push(await_service(endpoint, until).await?);
                 let endpoint = Endpoint::from_shared(format!("http://{endpoint}"))?;
                 channels.push(endpoint.tcp_nodelay(true).connect_lazy());
             }
         }
-        let store = Store {
+        Ok(Store {
+            connections: connections.into(),
             channels: channels.into(),
             pids: cluster.pids().into(),
+            endpoints: cluster.endpoints.as_slice().into(),
+            is_etcd: cluster.is_etcd,
             redis_address: cluster.redis_address.as_str().into(),
-        };
-        let until = Instant::now() + START_TIME;
-        for number in 0..store.channels.len() {
-            while let Err(error) = store.put(number, "started".to_owned(), Bytes::new()).await {
-                if Instant::now() > until {
-                    return Err(error);
-                }
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        }
-        Ok(store)
+        })
     }
 
-    /// Returns one of the connections. Consecutive numbers are of different nodes.
+    /// Returns one of the bare connections. Consecutive numbers are of different nodes.
+    pub fn connection(&self, number: usize) -> &Connection {
+        &self.connections[number % self.connections.len()]
+    }
+
+    /// Returns a complete client of the same node.
     pub fn channel(&self, number: usize) -> Channel {
         self.channels[number % self.channels.len()].clone()
     }
@@ -120,13 +151,23 @@ impl Store {
             value,
             ..PutRequest::default()
         };
-        let header = self.kv(number).put(request).await?.into_inner().header;
+        let header = self.send_put(number, request).await?.header;
         Ok(header.ok_or("a response without a header")?.revision)
+    }
+
+    /// Makes any put.
+    pub async fn send_put(&self, number: usize, request: PutRequest) -> Result<PutResponse> {
+        self.connection(number).call(PUT, request).await
+    }
+
+    /// Executes a transaction.
+    pub async fn txn(&self, number: usize, request: TxnRequest) -> Result<TxnResponse> {
+        self.connection(number).call(TXN, request).await
     }
 
     /// Reads a range.
     pub async fn range(&self, number: usize, request: RangeRequest) -> Result<RangeResponse> {
-        Ok(self.kv(number).range(request).await?.into_inner())
+        self.connection(number).call(RANGE, request).await
     }
 
     /// Makes `count` puts of this size, to the keys that `key` returns for their numbers.
@@ -173,12 +214,11 @@ impl Store {
         let client = async |client: usize| {
             for first in (client * batch..count).step_by(BULK_CLIENTS * batch) {
                 let success = (first..count).take(batch).map(put).collect();
-                self.kv(client)
-                    .txn(TxnRequest {
-                        success,
-                        ..TxnRequest::default()
-                    })
-                    .await?;
+                let txn = TxnRequest {
+                    success,
+                    ..TxnRequest::default()
+                };
+                self.txn(client, txn).await?;
             }
             Ok(())
         };

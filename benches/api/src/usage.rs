@@ -3,8 +3,11 @@
 use std::{
     collections::HashMap,
     fs,
+    num::NonZero,
     ops::Range,
     path::{Path, PathBuf},
+    process,
+    thread::available_parallelism,
     time::{Duration, Instant},
 };
 
@@ -48,6 +51,7 @@ pub struct LoadMeter<'a> {
     pids: &'a [u32],
     counter: Option<EventCounter>,
     before: ProcessTotals,
+    generator: GeneratorMeter,
     began: Instant,
 }
 
@@ -60,6 +64,7 @@ impl<'a> LoadMeter<'a> {
                 .map(|event| EventCounter::start(event, pids))
                 .transpose()?,
             before: ProcessTotals::of(pids),
+            generator: GeneratorMeter::start(),
             began: Instant::now(),
         })
     }
@@ -78,9 +83,34 @@ impl<'a> LoadMeter<'a> {
                 "% of a core",
                 100.0 * (after.cpu_s - self.before.cpu_s) / seconds,
             ),
+            self.generator.finish(),
             per_update("switches", after.switches - self.before.switches),
             per_update("page faults", after.faults - self.before.faults),
         ])
+    }
+}
+
+/// The measurement of this process, whose CPU time the servers lack.
+pub struct GeneratorMeter {
+    before_s: f64,
+    began: Instant,
+}
+
+impl GeneratorMeter {
+    /// Begins to measure.
+    pub fn start() -> Self {
+        GeneratorMeter {
+            before_s: cpu_s(&[process::id()]),
+            began: Instant::now(),
+        }
+    }
+
+    /// Returns its share of all cores since the start.
+    pub fn finish(self) -> Figure {
+        let cores = available_parallelism().map_or(1, NonZero::get) as f64;
+        let used_s = cpu_s(&[process::id()]) - self.before_s;
+        let share = used_s / self.began.elapsed().as_secs_f64() / cores;
+        figure("generator", "% of cores", 100.0 * share)
     }
 }
 
@@ -106,6 +136,16 @@ impl ThreadTimes {
                 .filter_map(time)
                 .collect(),
         )
+    }
+
+    /// Returns the times of the threads whose names begin with one of these.
+    pub fn named(&self, names: &[&str]) -> ThreadTimes {
+        let mut times = self.0.clone();
+        times.retain(|thread, _| {
+            let name = fs::read_to_string(thread.join("comm")).unwrap_or_default();
+            names.iter().any(|start| name.starts_with(start))
+        });
+        ThreadTimes(times)
     }
 
     /// Returns the milliseconds that these threads have used since an earlier reading.

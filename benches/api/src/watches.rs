@@ -4,16 +4,15 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
+use sisyphus_bench_api::grpc::Responses;
 use sisyphus_proto::generated::{
     etcdserverpb::{
         DeleteRangeRequest, RangeRequest, WatchCreateRequest, WatchRequest, WatchResponse,
-        watch_client::WatchClient, watch_request::RequestUnion,
+        watch_request::RequestUnion,
     },
     v3lockpb::{LockRequest, lock_client::LockClient},
 };
 use tokio::task::JoinSet;
-use tokio_stream::StreamExt;
-use tonic::Streaming;
 
 use crate::{
     Figure, Result, Size, figure, leases,
@@ -25,7 +24,7 @@ use crate::{
 const ROUNDS: usize = 3;
 
 /// A stream with watches. They end when it is dropped.
-pub struct Stream(Streaming<WatchResponse>);
+pub struct Stream(Responses);
 
 /// Returns the request for a watch of all keys that begin with `folder/`.
 pub fn watch_of(folder: &str) -> WatchCreateRequest {
@@ -47,9 +46,9 @@ impl Stream {
         let requests = watches.into_iter().map(|create| WatchRequest {
             request_union: Some(RequestUnion::CreateRequest(create)),
         });
-        let requests = tokio_stream::iter(requests).chain(tokio_stream::pending());
-        let mut client = WatchClient::new(store.channel(number)).max_decoding_message_size(1 << 30);
-        Ok(Stream(client.watch(requests).await?.into_inner()))
+        let (method, requests) = ("/etcdserverpb.Watch/Watch", Vec::from_iter(requests));
+        let responses = store.connection(number).stream(method, &requests).await?;
+        Ok(Stream(responses))
     }
 
     /// Creates watches that have no events yet, and waits until all exist.
@@ -68,8 +67,11 @@ impl Stream {
 
     /// Returns the next response. Errors: a watch has ended.
     pub async fn next(&mut self) -> Result<WatchResponse> {
-        let response = self.0.message().await?.filter(|it| !it.canceled);
-        Ok(response.ok_or("a watch has ended")?)
+        let response: WatchResponse = self.0.next().await?;
+        match response.canceled {
+            true => Err("a watch has ended".into()),
+            false => Ok(response),
+        }
     }
 
     /// Waits for this many events.

@@ -3,7 +3,8 @@
 use std::pin::Pin;
 
 use crate::{
-    Figure, Result, Size, kubernetes, leases, lists, redis, store::Store, watches, writes,
+    Figure, Result, Size, ceiling, cluster::NODES, kubernetes, leases, lists, redis, store::Store,
+    watches, writes,
 };
 
 /// A function that loads a new cluster.
@@ -17,6 +18,9 @@ pub struct Workload {
     pub load: LoadFunction,
     /// `SISYPHUS_THREADS` and `GOMAXPROCS`; `None` for the defaults.
     pub threads: Option<usize>,
+    pub nodes: usize,
+    /// Further arguments of etcd.
+    pub etcd_flags: &'static [&'static str],
     pub baselines: &'static [Baseline],
 }
 
@@ -40,6 +44,8 @@ macro_rules! workload {
             name: $name,
             load: |store, size| Box::pin($function(store, size $(, $argument)*)),
             threads: None,
+            nodes: NODES,
+            etcd_flags: &[],
             baselines: &[Baseline::Etcd],
         }
     };
@@ -50,8 +56,14 @@ pub const INCREMENTS: Workload = workload!("INCR", redis::increments);
 
 /// All workloads, in the order of the table.
 pub const WORKLOADS: &[Workload] = &[
-    workload!("kubernetes mix", kubernetes::mix).beside(&[Baseline::Etcd, Baseline::Floor]),
+    workload!("kubernetes mix", kubernetes::mix, kubernetes::UPDATES_PER_S)
+        .beside(&[Baseline::Etcd, Baseline::Floor]),
     workload!("kubernetes capacity", kubernetes::capacity),
+    Workload {
+        threads: Some(4),
+        etcd_flags: &["--enable-pprof"],
+        ..workload!("kubernetes ceiling", ceiling::estimate)
+    },
     workload!("1 client puts 100 B", writes::puts, 1, 100, 10_000),
     workload!("64 clients put 100 B", writes::puts, 64, 100, 10_000),
     workload!("64 put on 4 threads", writes::puts, 64, 100, 10_000).on_threads(4),
@@ -59,6 +71,10 @@ pub const WORKLOADS: &[Workload] = &[
     workload!("1 client gets 100 B", lists::gets, 1),
     workload!("64 clients get 100 B", lists::gets, 64),
     workload!("64 get on 4 threads", lists::gets, 64).on_threads(4),
+    Workload {
+        nodes: 1,
+        ..workload!("one node on 2 threads", lists::gets, 64).on_threads(2)
+    },
     workload!("1000 clients get 100 B", lists::gets, 1_000),
     workload!("64 clients put 4 KiB", writes::puts, 64, 4 << 10, 50_000),
     workload!("16 clients put 60 KiB", writes::puts, 16, 60 << 10, 1_000),
@@ -81,6 +97,30 @@ pub const WORKLOADS: &[Workload] = &[
     workload!("leases expire", leases::expiry),
     workload!("rate limiter's script", redis::rate_limiter).beside(&[Baseline::Increments]),
 ];
+
+/// The workloads that train the compiler's profile, at [`TRAINING_SCALE`]. None has the sizes of a measured one.
+pub const TRAINING: &[Workload] = &[
+    workload!("slow mix", kubernetes::mix, 600.0),
+    workload!("fast mix", kubernetes::mix, 1_700.0),
+    workload!("few puts", writes::puts, 3, 300, 3_000),
+    workload!("small puts", writes::puts, 48, 60, 20_000),
+    workload!("puts on threads", writes::puts, 200, 1_500, 20_000).on_threads(3),
+    workload!("large puts", writes::puts, 10, 24 << 10, 700),
+    workload!("few gets", lists::gets, 3),
+    workload!("many gets", lists::gets, 100),
+    workload!("short lists", lists::short),
+    workload!("counts", lists::count),
+    workload!("lists after overwrites", lists::after_overwrites),
+    workload!("long list", lists::long),
+    workload!("deletions", watches::deletion),
+    workload!("resumed watches", watches::resume),
+    workload!("watches of one key", watches::notify),
+    workload!("keep-alives", leases::keep_alives),
+    workload!("scripts", redis::rate_limiter),
+];
+
+/// The multiple of the usual numbers in a training.
+pub const TRAINING_SCALE: usize = 2;
 
 impl Workload {
     const fn beside(self, baselines: &'static [Baseline]) -> Workload {

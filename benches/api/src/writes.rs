@@ -59,7 +59,7 @@ pub async fn into_large_store(store: &Store, size: Size) -> Result<Vec<Figure>> 
         }
         Ok(())
     };
-    let [rate, p99, cpu] = closed_loop(store, 64, size.load * periods.len() as u32, put).await?;
+    let [rate, p99, _, cpu] = closed_loop(store, 64, size.load * periods.len() as u32, put).await?;
     let fewest = periods.iter().map(Cell::get).min().unwrap_or(0);
     let slowest = f64::from(fewest) / size.load.as_secs_f64();
     Ok(vec![
