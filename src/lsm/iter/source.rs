@@ -31,7 +31,7 @@ pub(crate) struct RunCursor {
     /// Keeps the tables open and their files in place.
     version: Arc<Version>,
     level: usize,
-    /// The use of the cache.
+    /// The use of the cache in the first table, and by seeks.
     caching: Caching,
     /// The table under the cursor and those behind it.
     tables: Range<usize>,
@@ -160,7 +160,7 @@ impl RunCursor {
     async fn seek_within(&mut self, key: &[u8], seq: Seq) -> Result<()> {
         if let Some(cursor) = &mut self.cursor {
             let table = &self.version.level(self.level)[self.tables.start];
-            cursor.seek_forward(table, key, seq).await?;
+            cursor.seek_forward(table, key, seq, self.caching).await?;
         }
         self.leave_if_done().await
     }
@@ -188,9 +188,6 @@ impl RunCursor {
         let is_done = |cursor: &TableCursor| cursor.entry().is_none();
         while self.cursor.as_ref().is_some_and(is_done) {
             self.tables.start += 1;
-            // A reader that has come this far is on a long scan, and will hardly read all this
-            // again soon.
-            self.caching = Caching::Pass;
             self.enter().await?;
         }
         Ok(())
@@ -199,7 +196,8 @@ impl RunCursor {
     /// Moves to the first version of the first table, or behind the last table if there is none.
     async fn enter(&mut self) -> Result<()> {
         self.cursor = match self.version.level(self.level)[self.tables.clone()].first() {
-            Some(table) => Some(TableCursor::first(table, self.caching).await?),
+            // A reader that has come this far is on a long scan, and will hardly read all this again soon.
+            Some(table) => Some(TableCursor::first(table, Caching::Pass).await?),
             None => None,
         };
         Ok(())

@@ -35,7 +35,7 @@ impl TableCursor {
         caching: Caching,
     ) -> Result<TableCursor> {
         let mut cursor = TableCursor::new(caching);
-        cursor.seek_forward(table, key, seq).await?;
+        cursor.seek_forward(table, key, seq, caching).await?;
         Ok(cursor)
     }
 
@@ -55,9 +55,19 @@ impl TableCursor {
         }
     }
 
-    /// Moves to the first version at or behind `(key, seq)`, which must lie ahead.
-    pub(crate) async fn seek_forward(&mut self, table: &Table, key: &[u8], seq: Seq) -> Result<()> {
+    /// Moves to the first version at or behind `(key, seq)`, which must lie ahead. A seek past whole blocks is a lookup, however
+    /// long the scan has been: it uses the cache in this way.
+    pub(crate) async fn seek_forward(
+        &mut self,
+        table: &Table,
+        key: &[u8],
+        seq: Seq,
+        caching: Caching,
+    ) -> Result<()> {
         let slot = table.find(table.tail().await?, key, seq)?;
+        if slot > self.next {
+            self.blocks = Blocks::new(caching);
+        }
         if slot >= self.next {
             self.next = slot;
             self.load(table).await?;

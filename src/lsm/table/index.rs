@@ -119,8 +119,14 @@ impl BlockIndex {
             return Ok(low);
         }
         let mut high = low + self.heads[low..].partition_point(|head| *head == wanted);
+        // A seek past all versions of a key mostly ends behind these entries, or at the last one.
+        let mut from_end = if seq == 0 { 2 } else { 0 };
         while low < high {
-            let middle = low + (high - low) / 2;
+            let middle = match from_end {
+                0 => low + (high - low) / 2,
+                _ => high - 1,
+            };
+            from_end = u32::saturating_sub(from_end, 1);
             match order(self.entries.restart_entry(middle)?, (key, seq)).is_lt() {
                 true => low = middle + 1,
                 false => high = middle,

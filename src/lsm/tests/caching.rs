@@ -98,6 +98,28 @@ fn compactions_and_snapshots_leave_no_blocks_in_the_cache_and_long_ranges_few() 
 }
 
 #[test]
+fn a_range_over_many_versions_caches_the_blocks_that_it_seeks_in_all_tables() {
+    block_on(async {
+        let db = open(&MemDisk::new()).await;
+        for round in 0..9_u64 {
+            let mut batch = Batch::new();
+            for seq in 10 * round + 1..=10 * round + 10 {
+                (0..20_u8).for_each(|key| batch.put(&[key], seq, &[7; 40]));
+            }
+            db.write(&batch);
+            db.freeze(metadata(round + 1)).await.expect("a freeze");
+        }
+        db.settle().await.expect("compactions");
+        assert!(db.stats().num_sstables > 10);
+        assert_eq!(all_of(db.range(ALL, 45)).await.expect("all keys").len(), 20);
+        let first = db.stats();
+        all_of(db.range(ALL, 45)).await.expect("all keys");
+        assert_eq!(db.stats().cache_misses, first.cache_misses);
+        assert!(db.stats().cache_hits >= first.cache_hits + 20);
+    });
+}
+
+#[test]
 fn a_value_block_is_cached_at_its_second_read() {
     block_on(async {
         let db = open(&MemDisk::new()).await;
