@@ -8,6 +8,7 @@ use super::{
     block::BlockBuilder,
     bloom::BloomBuilder,
     compression::{Compression, Compressor},
+    data_blocks::HeldBlocks,
     format::{
         Footer, Handle, PLAIN_VERSION, Properties, REPEATED_VALUES_VERSION, VALUE_BLOCKS_VERSION,
         VALUE_FILES_VERSION,
@@ -51,6 +52,9 @@ pub(crate) struct TableBuilder {
     block_bytes: usize,
     bits_per_key: usize,
     block: BlockBuilder,
+    held: HeldBlocks,
+    /// The size from which on held data blocks are written, if value blocks precede them.
+    group_bytes: usize,
     index: BlockBuilder,
     bloom: BloomBuilder,
     compressor: Compressor,
@@ -90,6 +94,8 @@ impl TableBuilder {
             block_bytes: options.block_bytes,
             bits_per_key: options.bloom_bits_per_key,
             block: BlockBuilder::new(RESTART_INTERVAL),
+            held: HeldBlocks::default(),
+            group_bytes: 0,
             index: BlockBuilder::new(INDEX_RESTART_INTERVAL),
             bloom: BloomBuilder::default(),
             compressor: Compressor::new(options.compression_of(level)),
@@ -116,6 +122,12 @@ impl TableBuilder {
     /// Stores values of at least this size in value blocks.
     pub(crate) fn separate_values(mut self, bytes_min: usize) -> Self {
         self.separate_bytes = bytes_min.max(1);
+        self
+    }
+
+    /// Keeps data blocks of this total size together, instead of each behind its value blocks.
+    pub(crate) fn group_data_blocks(mut self, bytes: usize) -> Self {
+        self.group_bytes = bytes;
         self
     }
 
@@ -173,8 +185,12 @@ impl TableBuilder {
         if bytes >= self.data_block_bytes(entry.key) && !self.block.is_empty() {
             self.cut_block();
         }
-        if self.is_unindexed {
-            self.add_to_index(Some(entry.key));
+        if std::mem::take(&mut self.is_unindexed) {
+            self.held.separate_from(entry.key);
+            // Without value blocks, each follows the one before it anyway.
+            if self.held.bytes() >= self.group_bytes || self.lengths.is_empty() {
+                self.place_blocks();
+            }
         }
         self.count(entry, is_first);
     }
@@ -248,7 +264,7 @@ impl TableBuilder {
 
     /// The size of the table so far, with its values in other files and without the blocks behind its data.
     pub(crate) fn bytes(&self) -> usize {
-        let open = self.block.len() + self.values.open_bytes();
+        let open = self.block.len() + self.held.bytes() + self.values.open_bytes();
         let stored = self.output.bytes() + self.large_values.files.used_bytes();
         stored as usize + open + self.tombstones_bytes
     }
@@ -264,7 +280,7 @@ impl TableBuilder {
             self.cut_block();
         }
         if self.is_unindexed {
-            self.add_to_index(None);
+            self.place_blocks();
             // Nothing fits between a key and the same key with a zero byte behind it.
             self.properties.end = [&self.last_key[..], &[0]].concat().into();
         }
@@ -330,13 +346,12 @@ impl TableBuilder {
         properties.seq_max = properties.seq_max.max(entry.seq);
     }
 
-    /// Closes the current data block, behind the values that it refers to.
+    /// Closes the current data block, and the value block that it may refer to.
     fn cut_block(&mut self) {
         self.cut_values();
         self.block.finish(&mut self.scratch);
-        let (compression, stored) = self.compressor.compress(&self.scratch);
-        let block = self.output.add(compression, stored);
-        self.list(block);
+        let stored = self.compressor.compress(&self.scratch);
+        self.held.push(stored, (&self.last_key, self.last_seq));
         self.scratch.clear();
         self.is_unindexed = true;
     }
@@ -365,26 +380,17 @@ impl TableBuilder {
         block
     }
 
-    /// Adds the index entry of a block that ends with the last version. `next` is the next key.
-    fn add_to_index(&mut self, next: Option<&[u8]>) {
-        // The shortest separator of the two keys is enough. Its number sorts before all versions of
-        // a key, so that it is not behind any version of the next key.
-        let separator = next
-            .filter(|next| *next != self.last_key)
-            .map(|next| (separator(&self.last_key, next), Seq::MAX));
-        let (key, seq) = separator.unwrap_or((&self.last_key, self.last_seq));
-        self.index.add(KeyVersion {
-            key,
-            seq,
-            value: Some(&self.lengths),
-        });
-        self.lengths.clear();
-        self.is_unindexed = false;
+    /// Adds the held data blocks to the file and to the index.
+    fn place_blocks(&mut self) {
+        for held in self.held.take() {
+            let block = self.output.add(held.compression, &held.stored);
+            self.list(block);
+            self.index.add(KeyVersion {
+                key: &held.separator.0,
+                seq: held.separator.1,
+                value: Some(&self.lengths),
+            });
+            self.lengths.clear();
+        }
     }
-}
-
-/// Returns the shortest prefix of `next` that is greater than `last`, given that `next` is.
-fn separator<'a>(last: &[u8], next: &'a [u8]) -> &'a [u8] {
-    let shared = last.iter().zip(next).take_while(|(a, b)| a == b).count();
-    &next[..next.len().min(shared + 1)]
 }

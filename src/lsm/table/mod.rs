@@ -40,6 +40,7 @@ mod cache;
 mod check;
 mod compression;
 mod cursor;
+mod data_blocks;
 mod format;
 mod fragments;
 mod handles;

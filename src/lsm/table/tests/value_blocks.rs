@@ -31,6 +31,21 @@ fn the_format_with_value_blocks_is_frozen() {
 }
 
 #[test]
+fn grouped_data_blocks_are_adjacent_in_a_table_of_the_same_version() {
+    block_on(async {
+        let (disk, info) = build_grouping(&sample(), 0, 40, usize::MAX).await;
+        assert_eq!(disk.contents(FILE).len(), FROZEN.len());
+        let table = table(&disk, info);
+        assert_eq!(findings(&table).await, 0);
+        let tail = table.tail().await.expect("an index");
+        assert_eq!(tail.version, 3);
+        let blocks = Vec::from_iter((0..).map_while(|slot| tail.index.handle(slot)));
+        assert!(blocks.len() > 2);
+        assert!(blocks.is_sorted_by(|one, next| one.offset + one.length == next.offset));
+    });
+}
+
+#[test]
 fn a_table_without_large_values_keeps_the_version_of_release_0_2() {
     let (plain, _) = block_on(build(&sample(), 0));
     let (separating, _) = block_on(build_separating(&sample(), 0, 401));
