@@ -5,6 +5,8 @@
 
 use std::pin::pin;
 
+use futures_util::{StreamExt, stream};
+
 use super::{
     Gateway, RequestContext,
     admission::{is_large, page_bytes, results_bytes},
@@ -12,11 +14,14 @@ use super::{
 use crate::{
     GatewayResult,
     env::rare,
-    machine::{KeyRange, Op, Query, REPLY_BYTES_MAX, RangeEnd, Reply, Txn},
+    machine::{KeyRange, Op, Query, REPLY_BYTES_MAX, RangeEnd, Reader, Reply, Txn},
 };
 
 /// The most keys that a write returns without an estimate. The updates of Kubernetes and the recipes of locks stay within that.
 const FEW_KEYS: u64 = 4;
+
+/// The number of reads of one estimate at a time, if shards are on other nodes. Each then costs a round trip.
+const REMOTE_READS_MAX: usize = 32;
 
 /// The keys that an operation may return.
 enum ReturnedKeys<'a> {
@@ -117,18 +122,36 @@ impl Gateway {
         let reader = self.stale_reader(0, &context).await?;
         let (mut queries, mut bytes) = (Vec::new(), 0);
         ReturnedKeys::visit(txn, &mut |it| queries.push(it.query()));
-        for query in &queries {
-            let read = pin!(reader.query(query));
-            // The write itself meets the same refusal, unless it takes the other branch.
-            let Ok((_, page)) = (self.await_shards(&reader, &query.keys, &context, read)).await?
-            else {
-                continue;
-            };
-            bytes += page_bytes(&page);
-            if page.is_cut_short(query) || bytes >= REPLY_BYTES_MAX {
-                return Ok(REPLY_BYTES_MAX);
-            }
+        let reads = stream::iter(queries).map(|query| self.estimate_read(&reader, query, &context));
+        let shards = reader.slot_map().map(|map| map.all()).unwrap_or_default();
+        let reads_max = match shards.iter().any(|shard| reader.is_remote(shard)) {
+            true => rare::bound("the reads of an estimate", REMOTE_READS_MAX, 1),
+            // Local scans would only wait for each other, with their memory.
+            false => 1,
+        };
+        let mut sizes = reads.buffer_unordered(reads_max);
+        while bytes < REPLY_BYTES_MAX
+            && let Some(size) = sizes.next().await
+        {
+            bytes += size?;
         }
-        Ok(bytes)
+        Ok(bytes.min(REPLY_BYTES_MAX))
+    }
+
+    /// Returns the memory of the keys of one operation.
+    async fn estimate_read(
+        &self,
+        reader: &Reader,
+        query: Query,
+        context: &RequestContext,
+    ) -> GatewayResult<usize> {
+        let read = pin!(reader.query(&query));
+        let read = self.await_shards(reader, &query.keys, context, read);
+        Ok(match read.await? {
+            Ok((_, page)) if page.is_cut_short(&query) => REPLY_BYTES_MAX,
+            Ok((_, page)) => page_bytes(&page),
+            // The write itself meets the same refusal, unless it takes the other branch.
+            Err(_) => 0,
+        })
     }
 }
