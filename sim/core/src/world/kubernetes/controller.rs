@@ -8,7 +8,6 @@ use sisyphus::types::NodeId;
 use super::{
     Kubernetes,
     objects::{KubernetesObjects, Pod, PodDeletion, SET, SetStatus},
-    turns::TurnOracle,
 };
 use crate::{
     draw::{Stream, draw},
@@ -33,7 +32,6 @@ const SERVICE: Stream = Stream::new("kubernetes service");
 struct SetController<'a> {
     world: &'a World,
     values: &'a ChartValues,
-    turns: TurnOracle,
     /// The generation and the revision of the specification in the last round.
     acted_on: (u64, usize),
     /// The pods whose processes a kubelet starts again when they end. It holds those of the others down.
@@ -49,7 +47,6 @@ impl Kubernetes {
         let mut controller = SetController {
             world: &world,
             values: world.plan.deployment.chart().expect("the servers are pods"),
-            turns: TurnOracle::default(),
             acted_on: (0, 0),
             supervised: BTreeSet::new(),
             deleted: Vec::new(),
@@ -100,7 +97,8 @@ impl SetController<'_> {
         for ordinal in 0..PODS_MAX {
             let node = world.kubernetes.pod_node(ordinal);
             if world.with_node(node, |state| std::mem::take(&mut state.has_obeyed_signal)) {
-                verdict = verdict.and(self.turns.stopped(world, objects, &roster, ordinal));
+                let mut turns = world.kubernetes.turns.lock();
+                verdict = verdict.and(turns.stopped(world, objects, &roster, ordinal));
             }
         }
         self.reconcile(objects);
@@ -110,7 +108,7 @@ impl SetController<'_> {
         }
         self.assign_slots(objects);
         self.route(objects);
-        self.turns.observe(world, objects, &roster);
+        (world.kubernetes.turns.lock()).observe(world, objects, roster);
         verdict
     }
 

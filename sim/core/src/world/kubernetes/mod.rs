@@ -25,7 +25,9 @@ use sisyphus::{
 };
 
 pub(super) use self::objects::{SET, pod_name};
-use self::{api_server::ApiConnection, objects::KubernetesObjects, stays::MemberTenures};
+use self::{
+    api_server::ApiConnection, objects::KubernetesObjects, stays::MemberTenures, turns::TurnOracle,
+};
 use super::{
     WorldLink,
     failure_policy::Copies,
@@ -47,6 +49,7 @@ pub(crate) struct Kubernetes {
     world: WorldLink,
     objects: Mutex<KubernetesObjects>,
     tenures: Mutex<MemberTenures>,
+    turns: Mutex<TurnOracle>,
     /// The faults whose steps the operator has not completed, by their indices in the plan.
     steps: Mutex<VecDeque<usize>>,
 }
@@ -76,6 +79,7 @@ impl Kubernetes {
             world,
             objects: Mutex::default(),
             tenures: Mutex::default(),
+            turns: Mutex::default(),
             steps: Mutex::default(),
         })
     }
@@ -130,6 +134,11 @@ impl Kubernetes {
     /// Returns true if `node` has lost its volume so early that it takes its old id again if it reaches nobody.
     pub(super) fn may_bootstrap_again(&self, node: NodeId) -> bool {
         self.tenures.lock().has_lost_early(node)
+    }
+
+    /// Shows the oracles the state that a fault is about to change. It may have begun after the last round of the controller.
+    pub(super) fn observe_before_fault(&self) {
+        self.turns.lock().forget_spared(&self.world.get());
     }
 
     /// Returns true if a node accepts clients, and follows a leader that it can reach.

@@ -34,6 +34,8 @@ const SPARED_MS: u64 = 3_000;
 pub(super) struct TurnOracle {
     /// The pods on which the majority depends, with the time since which it does, in milliseconds.
     needed_ms: BTreeMap<usize, u64>,
+    /// The members in the last round.
+    roster: Roster,
     /// The pods that have received their SIGTERM.
     stopping: BTreeMap<usize, StoppingPod>,
     /// The last pod that ended after a wait: its ordinal, and the times of its SIGTERM and its end.
@@ -56,12 +58,12 @@ struct StoppingPod {
 
 impl TurnOracle {
     /// Records the state of the pods after a round of the controller.
-    pub fn observe(&mut self, world: &World, objects: &KubernetesObjects, roster: &Roster) {
+    pub fn observe(&mut self, world: &World, objects: &KubernetesObjects, roster: Roster) {
         let now = world.now_ms();
         let needed = objects
             .pods
             .keys()
-            .filter(|ordinal| is_needed(world, roster, **ordinal));
+            .filter(|ordinal| is_needed(world, &roster, **ordinal));
         let needed = needed.map(|ordinal| {
             (
                 *ordinal,
@@ -101,6 +103,13 @@ impl TurnOracle {
             stopping.insert(ordinal, pod);
         }
         self.stopping = stopping;
+        self.roster = roster;
+    }
+
+    /// Ends the dependence on the pods without which a majority runs now. They may have seen that.
+    pub fn forget_spared(&mut self, world: &World) {
+        let half = self.roster.membership.voters.len() / 2;
+        (self.needed_ms).retain(|ordinal, _| running_voters(world, &self.roster, *ordinal) <= half);
     }
 
     /// Checks a pod that has ended after its SIGTERM, since the last round.

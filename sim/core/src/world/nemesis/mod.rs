@@ -283,6 +283,7 @@ impl Nemesis {
             }
         }
         self.record_strike(index);
+        world.kubernetes.observe_before_fault();
         self.note_fault("fault", index, fault, &nodes);
         self.apply(index, &fault.what, &nodes);
         self.changed.notify_one();
