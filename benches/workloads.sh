@@ -9,6 +9,7 @@
 #   benches/workloads.sh --only watch --scale 1
 #   benches/workloads.sh --mirror                 a mirror of etcd; takes about fifteen minutes
 #   ETCD=/opt/etcd/etcd BIN=target/dist benches/workloads.sh    without building
+#   SERVER=target/x86_64-unknown-linux-gnu/dist/sisyphus benches/workloads.sh    the server of deploy/build
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -19,4 +20,4 @@ if [ -z "${BIN:-}" ]; then
     cargo build --profile "$profile" -p sisyphus -p sisyphus-bench-api --bin sisyphus --bin sisyphus-bench-api
     BIN=target/$profile
 fi
-exec "$BIN/sisyphus-bench-api" --sisyphus "$BIN/sisyphus" --etcd "${ETCD:-etcd}" "$@"
+exec "$BIN/sisyphus-bench-api" --sisyphus "${SERVER:-$BIN/sisyphus}" --etcd "${ETCD:-etcd}" "$@"

@@ -11,8 +11,9 @@ jobs:
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v4
-      # The version of the checks, so that the same commit gives the same files.
+      # The version of the checks, so that the same commit and profile give the same files.
       - run: rustup default 1.100
+      - run: rustup component add llvm-tools
       - run: deploy/release --tag "$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v4
         with:
