@@ -4,7 +4,7 @@
 //! table    = data block … data block │ filter block │ properties block │ index block
 //!            │ tombstones block │ footer
 //!            missing are the index if there are no versions, and the tombstones block if there
-//!            are no range tombstones; from version 3 on, value blocks may precede each data block
+//!            are no range tombstones; from version 3 on, value blocks may precede any data block
 //!
 //! block    = stored │ compression u8 │ checksum u32
 //!            stored:      the payload as it is (compression 0), or its length varint and its
