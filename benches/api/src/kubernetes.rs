@@ -212,7 +212,8 @@ impl<'a> Mix<'a> {
 
     /// Discards the history, so that a trial does not pay for the earlier ones.
     async fn compact_all(&self) -> Result<()> {
-        let revision = self.store.put(0, "trial".to_owned(), value(0, 1)).await?;
+        // The trial may compact the present revision, and nobody can do that twice.
+        let revision = self.store.put(0, "trial".to_owned(), value(0, 1)).await? - 1;
         let physical = true;
         (self
             .store
