@@ -39,9 +39,7 @@ grpc() { echo "127.0.0.1:$(port $(($1 + 2)))"; }
 start() { # node
     local limits=() limit
     for limit in $LIMITS; do limits+=(--limit "$limit"); done
-    "$BIN/sisyphus" serve --node "$1" --member "$members" --data-dir "$work/node-$1" \
-        "${limits[@]}" >>"$work/node-$1.log" 2>&1 &
-    pids[$1]=$!
+    serve "$1" "${limits[@]}"
 }
 
 # A number from a node's status, or 0 if the node does not answer.

@@ -30,11 +30,6 @@ trap cleanup EXIT
 trap 'exit 130' INT TERM
 
 need_ports 9
-start() { # node
-    "$BIN/sisyphus" serve --node "$1" --member "$members" --data-dir "$work/node-$1" \
-        >>"$work/node-$1.log" 2>&1 &
-    pids[$1]=$!
-}
 sicli() { "$BIN/sicli" --endpoints "$endpoints" "$@"; }
 
 # Waits until all three nodes are up and have applied the same entries. Prints the leader's number.
@@ -63,7 +58,7 @@ round() { # signal
     sleep 1
     kill "-$1" "${pids[$led]}"
     wait "${pids[$led]}" 2>/dev/null || true
-    start "$led"
+    serve "$led"
     wait "$load" || fail "the load failed"
     sicli check "$work/history" >"$work/verdict" || { cat "$work/verdict" >&2; fail "the history is not linearizable"; }
     # Acknowledgements after the end of the load do not count, because no new write begins then that could
@@ -79,7 +74,7 @@ summary() { # name file
         printf "%-22s %6d %10d %10d %10d\n", name, NR, v[int((NR + 1) / 2)], v[int(NR * 0.99 + 0.99)], v[NR] }'
 }
 
-for n in 1 2 3; do start "$n"; done
+for n in 1 2 3; do serve "$n"; done
 leader >/dev/null
 : >"$work/kills" >"$work/stops"
 for n in $(seq "$STOPS"); do

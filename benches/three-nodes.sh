@@ -34,6 +34,13 @@ for n in 1 2 3; do
     endpoints+="${endpoints:+,}127.0.0.1:$(port $((n + 2)))"
 done
 
+# Starts a member in the background, with further arguments. SERVER is another program than the one in BIN.
+serve() { # node, argument...
+    "${SERVER:-$BIN/sisyphus}" serve --node "$1" --member "$members" --data-dir "$work/node-$1" "${@:2}" \
+        >>"$work/node-$1.log" 2>&1 &
+    pids[$1]=$!
+}
+
 # Ends the processes in `pids` and removes all data when the script ends, even after an error.
 stop_at_end() {
     pids=()

@@ -26,9 +26,7 @@ start() { # node
     # The first node leads. The third one flushes often: otherwise it would find the last verification in its log, and repeat it alone.
     local limits=(--limit "priority=$(($1 == 1 ? 3 : 0))")
     [ "$1" != 3 ] || limits+=(--limit memtable_bytes=1048576)
-    "$BIN/sisyphus" serve --node "$1" --member "$members" --data-dir "$work/node-$1" \
-        "${limits[@]}" >>"$work/node-$1.log" 2>&1 &
-    pids[$1]=$!
+    serve "$1" "${limits[@]}"
 }
 sicli() { "$BIN/sicli" --endpoints "127.0.0.1:$(port 3)" --output json "$@"; }
 
