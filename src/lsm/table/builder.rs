@@ -53,8 +53,6 @@ pub(crate) struct TableBuilder {
     bits_per_key: usize,
     block: BlockBuilder,
     held: HeldBlocks,
-    /// The size from which on held data blocks are written, if value blocks precede them.
-    group_bytes: usize,
     index: BlockBuilder,
     bloom: BloomBuilder,
     compressor: Compressor,
@@ -95,7 +93,6 @@ impl TableBuilder {
             bits_per_key: options.bloom_bits_per_key,
             block: BlockBuilder::new(RESTART_INTERVAL),
             held: HeldBlocks::default(),
-            group_bytes: 0,
             index: BlockBuilder::new(INDEX_RESTART_INTERVAL),
             bloom: BloomBuilder::default(),
             compressor: Compressor::new(options.compression_of(level)),
@@ -122,12 +119,6 @@ impl TableBuilder {
     /// Stores values of at least this size in value blocks.
     pub(crate) fn separate_values(mut self, bytes_min: usize) -> Self {
         self.separate_bytes = bytes_min.max(1);
-        self
-    }
-
-    /// Keeps data blocks of this total size together, instead of each behind its value blocks.
-    pub(crate) fn group_data_blocks(mut self, bytes: usize) -> Self {
-        self.group_bytes = bytes;
         self
     }
 
@@ -188,7 +179,7 @@ impl TableBuilder {
         if std::mem::take(&mut self.is_unindexed) {
             self.held.separate_from(entry.key);
             // Without value blocks, each follows the one before it anyway.
-            if self.held.bytes() >= self.group_bytes || self.lengths.is_empty() {
+            if self.held.is_full() || self.lengths.is_empty() {
                 self.place_blocks();
             }
         }
@@ -349,10 +340,8 @@ impl TableBuilder {
     /// Closes the current data block, and the value block that it may refer to.
     fn cut_block(&mut self) {
         self.cut_values();
-        self.block.finish(&mut self.scratch);
-        let stored = self.compressor.compress(&self.scratch);
-        self.held.push(stored, (&self.last_key, self.last_seq));
-        self.scratch.clear();
+        let last = (self.last_key.as_slice(), self.last_seq);
+        self.held.push(&mut self.block, last);
         self.is_unindexed = true;
     }
 
@@ -383,7 +372,8 @@ impl TableBuilder {
     /// Adds the held data blocks to the file and to the index.
     fn place_blocks(&mut self) {
         for held in self.held.take() {
-            let block = self.output.add(held.compression, &held.stored);
+            let (compression, stored) = self.compressor.compress(&held.payload);
+            let block = self.output.add(compression, stored);
             self.list(block);
             self.index.add(KeyVersion {
                 key: &held.separator.0,

@@ -217,7 +217,7 @@ impl<'a> Check<'a> {
         if !self.tail.filter.may_contain(entry.key) {
             return Some("a key that the filter knows");
         }
-        match self.table.find(&self.tail, entry.key, entry.seq) {
+        match self.table.find(&self.tail, entry.key, entry.seq, None) {
             Ok(found) if found == slot => None,
             _ => Some("a version in the block where the index looks for it"),
         }

@@ -64,7 +64,7 @@ impl TableCursor {
         seq: Seq,
         caching: Caching,
     ) -> Result<()> {
-        let slot = table.find(table.tail().await?, key, seq)?;
+        let slot = table.find(table.tail().await?, key, seq, self.next.checked_sub(1))?;
         if slot > self.next {
             self.blocks = Blocks::new(caching);
         }

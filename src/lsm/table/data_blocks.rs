@@ -3,13 +3,15 @@
 //! Between their value blocks they would be far apart, and a count would wait for the disk once for each. So they are written in
 //! groups, behind the values that they refer to.
 
-use super::compression::Compression;
-use crate::lsm::key_version::Seq;
+use super::block::{BlockBuilder, common_prefix};
+use crate::{env::rare, lsm::key_version::Seq};
+
+/// The size of the data blocks of a group before their compression, in bytes.
+const GROUP_BYTES: usize = 1 << 20;
 
 /// A finished data block.
 pub(super) struct HeldBlock {
-    pub(super) compression: Compression,
-    pub(super) stored: Vec<u8>,
+    pub(super) payload: Vec<u8>,
     /// The key and the number of its index entry.
     pub(super) separator: (Vec<u8>, Seq),
 }
@@ -22,19 +24,23 @@ pub(super) struct HeldBlocks {
 }
 
 impl HeldBlocks {
-    /// The size of their stored bytes.
+    /// The size of their payloads.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Adds a block whose last version has this key and number.
-    pub(super) fn push(&mut self, (compression, stored): (Compression, &[u8]), last: (&[u8], Seq)) {
-        self.bytes += stored.len();
-        self.blocks.push(HeldBlock {
-            compression,
-            stored: stored.to_vec(),
-            separator: (last.0.to_vec(), last.1),
-        });
+    /// Returns true if they are a whole group.
+    pub(super) fn is_full(&self) -> bool {
+        self.bytes >= rare::bound("a group of data blocks", GROUP_BYTES, 1)
+    }
+
+    /// Finishes and adds a block whose last version has this key and number.
+    pub(super) fn push(&mut self, block: &mut BlockBuilder, last: (&[u8], Seq)) {
+        let mut payload = Vec::with_capacity(block.len());
+        block.finish(&mut payload);
+        self.bytes += payload.len();
+        let separator = (last.0.to_vec(), last.1);
+        self.blocks.push(HeldBlock { payload, separator });
     }
 
     /// Shortens the index entry of the last block, now that the key behind it is known.
@@ -42,8 +48,9 @@ impl HeldBlocks {
         if let Some(HeldBlock { separator, .. }) = self.blocks.last_mut()
             && separator.0 != next
         {
+            let shortest_above = &next[..=common_prefix(&separator.0, next)];
             // The number sorts before all versions of a key, so that the entry is not behind any version of the next key.
-            *separator = (shortest_above(&separator.0, next).to_vec(), Seq::MAX);
+            *separator = (shortest_above.to_vec(), Seq::MAX);
         }
     }
 
@@ -51,10 +58,4 @@ impl HeldBlocks {
     pub(super) fn take(&mut self) -> Vec<HeldBlock> {
         std::mem::take(self).blocks
     }
-}
-
-/// Returns the shortest prefix of `next` that is greater than `last`, given that `next` is.
-fn shortest_above<'a>(last: &[u8], next: &'a [u8]) -> &'a [u8] {
-    let shared = last.iter().zip(next).take_while(|(a, b)| a == b).count();
-    &next[..next.len().min(shared + 1)]
 }

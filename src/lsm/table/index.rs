@@ -99,8 +99,13 @@ impl BlockIndex {
     }
 
     /// Returns the first block that may have versions at or behind `(key, seq)`, or the number of
-    /// blocks if none has.
-    pub(super) fn find(&self, key: &[u8], seq: Seq) -> Result<usize, DecodeError> {
+    /// blocks if none has. A cursor names its `current` block, which must not be behind that one.
+    pub(super) fn find(
+        &self,
+        key: &[u8],
+        seq: Seq,
+        current: Option<usize>,
+    ) -> Result<usize, DecodeError> {
         if self.ends.is_empty() {
             return Ok(0);
         }
@@ -119,14 +124,14 @@ impl BlockIndex {
             return Ok(low);
         }
         let mut high = low + self.heads[low..].partition_point(|head| *head == wanted);
-        // A seek past all versions of a key mostly ends behind these entries, or at the last one.
-        let mut from_end = if seq == 0 { 2 } else { 0 };
+        // A cursor mostly moves a short way, so its search gallops.
+        let mut stride = high - low;
+        if let Some(current) = current.filter(|it| (low..high).contains(it)) {
+            (low, stride) = (current, 1);
+        }
         while low < high {
-            let middle = match from_end {
-                0 => low + (high - low) / 2,
-                _ => high - 1,
-            };
-            from_end = u32::saturating_sub(from_end, 1);
+            let middle = low + stride.min((high - low) / 2);
+            stride = stride.saturating_mul(2);
             match order(self.entries.restart_entry(middle)?, (key, seq)).is_lt() {
                 true => low = middle + 1,
                 false => high = middle,

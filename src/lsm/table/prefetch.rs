@@ -53,7 +53,8 @@ impl Table {
     /// was never read.
     pub(crate) fn prefetch(&self, key: &[u8]) -> bool {
         let tail = self.tail.get().filter(|tail| tail.filter.may_contain(key));
-        let block = tail.and_then(|tail| tail.index.handle(tail.index.find(key, SEQ_MAX).ok()?));
+        let block =
+            tail.and_then(|tail| tail.index.handle(tail.index.find(key, SEQ_MAX, None).ok()?));
         let (access, id) = (&self.access, self.info().id);
         if let Some(block) = block
             && access.cached(id, block.offset, Caching::Pass).is_none()

@@ -142,7 +142,7 @@ impl Table {
         at: Seq,
         part: ValuePart,
     ) -> Result<Option<FoundVersion>> {
-        let slot = self.find(tail, key, at)?;
+        let slot = self.find(tail, key, at, None)?;
         let Some(handle) = tail.index.handle(slot) else {
             return Ok(None);
         };
@@ -159,9 +159,15 @@ impl Table {
         }
     }
 
-    /// Returns the first block that may have versions at or behind `(key, seq)`.
-    pub(super) fn find(&self, tail: &TableTail, key: &[u8], seq: Seq) -> Result<usize> {
-        let slot = tail.index.find(key, seq);
+    /// Returns the first block that may have versions at or behind `(key, seq)`. It must not be before `current`.
+    pub(super) fn find(
+        &self,
+        tail: &TableTail,
+        key: &[u8],
+        seq: Seq,
+        current: Option<usize>,
+    ) -> Result<usize> {
+        let slot = tail.index.find(key, seq, current);
         // The exact place of the corruption would help nobody.
         slot.map_err(|error| LsmError::corrupt(&self.path, self.info.bytes, error.what))
     }

@@ -36,7 +36,7 @@ impl ReverseTableCursor {
     ) -> Result<ReverseTableCursor> {
         let tail = table.tail().await?;
         // All versions of the blocks before this one are in front of the target.
-        let slot = table.find(tail, key, seq)?;
+        let slot = table.find(tail, key, seq, None)?;
         let mut cursor = ReverseTableCursor::at(slot, caching);
         if slot == tail.index.len() {
             cursor.previous_block(table).await?;

@@ -7,7 +7,7 @@ use std::sync::{
 
 use super::obsolete_files::{LiveTable, ObsoleteFiles};
 use crate::{
-    env::{Disk, rare},
+    env::Disk,
     lsm::{
         error::Result,
         names,
@@ -16,9 +16,6 @@ use crate::{
         table::{Table, TableAccess, TableBuilder, TableInfo},
     },
 };
-
-/// The size of the data blocks that a table with value blocks keeps together, in bytes. Its writer holds them in memory.
-const GROUP_BYTES: usize = 512 << 10;
 
 /// The table files of one database.
 pub(crate) struct Files {
@@ -90,7 +87,6 @@ impl Files {
         let builder = TableBuilder::new(id, file, level, &self.options);
         Ok(builder
             .separate_values(self.separate_bytes.load(Ordering::Relaxed))
-            .group_data_blocks(rare::bound("a group of data blocks", GROUP_BYTES, 1))
             .share_repeated_values(self.shares_repeated.load(Ordering::Relaxed)))
     }
 

@@ -158,7 +158,9 @@ proptest! {
             for (key, seq) in probes {
                 let target = (key.into_bytes(), Reverse(seq));
                 let slot = entries.range(..target.clone()).count();
-                prop_assert_eq!(index.find(&target.0, seq).expect("a search"), slot);
+                for current in (0..=slot).map(Some).chain([None]) {
+                    prop_assert_eq!(index.find(&target.0, seq, current).expect("a search"), slot);
+                }
                 let end: u64 = lengths.clone().take(slot + 1).flatten().sum();
                 let length = lists.get(slot).and_then(|list| list.as_ref()?.last().copied());
                 let handle = index.handle(slot).map(|handle| (handle.offset, handle.length));

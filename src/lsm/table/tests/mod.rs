@@ -55,22 +55,10 @@ async fn build_separating(
     level: usize,
     bytes_min: usize,
 ) -> (MemDisk, TableInfo) {
-    build_grouping(versions, level, bytes_min, 0).await
-}
-
-/// Does the same, with the data blocks in groups of this size.
-async fn build_grouping(
-    versions: &Versions,
-    level: usize,
-    bytes_min: usize,
-    group_bytes: usize,
-) -> (MemDisk, TableInfo) {
     let disk = MemDisk::new();
     let file = disk.create("000000000001.table").await.expect("a file");
     let builder = TableBuilder::new(1, file, level, &Options::test_min());
-    let mut builder = builder
-        .separate_values(bytes_min)
-        .group_data_blocks(group_bytes);
+    let mut builder = builder.separate_values(bytes_min);
     for ((key, seq), value) in versions {
         let (seq, value) = (seq.0, value.as_deref());
         builder.add(KeyVersion { key, seq, value }, &[]);
@@ -159,11 +147,10 @@ proptest! {
         versions in versions(),
         level in 0_usize..4,
         separate in prop_oneof![Just(usize::MAX), 1_usize..200],
-        group_bytes in prop_oneof![Just(0), 1_usize..2_000],
         probes in prop::collection::vec(("[ab]{0,7}", 0_u64..10), 30),
     ) {
         block_on(async {
-            let (disk, info) = build_grouping(&versions, level, separate, group_bytes).await;
+            let (disk, info) = build_separating(&versions, level, separate).await;
             let table = table(&disk, info);
             let first = TableCursor::first(&table, Caching::Pass).await.expect("a cursor");
             assert_eq!(rest(&table, first).await, versions);

@@ -6,7 +6,10 @@ use crate::lsm::{key_version::VALUE_HEAD_BYTES, yielding::Yielder};
 const FILE: &str = "000000000001.table";
 
 /// A table in version 3 of the format, with the versions of [`sample`].
-const FROZEN: &[u8] = include_bytes!("../../../../tests/data/table-version-3.table");
+const FROZEN: &[u8] = include_bytes!("../../../../tests/data/table-version-3-grouped.table");
+
+/// The same as releases 0.3 and 0.4 write it, with each data block behind its value blocks.
+const INTERLEAVED: &[u8] = include_bytes!("../../../../tests/data/table-version-3.table");
 
 /// Values that share a value block, that fill one, and that stay beside their keys.
 fn sample() -> Versions {
@@ -31,10 +34,23 @@ fn the_format_with_value_blocks_is_frozen() {
 }
 
 #[test]
-fn grouped_data_blocks_are_adjacent_in_a_table_of_the_same_version() {
+fn a_table_with_data_blocks_between_its_value_blocks_opens_whole() {
     block_on(async {
-        let (disk, info) = build_grouping(&sample(), 0, 40, usize::MAX).await;
-        assert_eq!(disk.contents(FILE).len(), FROZEN.len());
+        let (_, info) = build_separating(&sample(), 0, 40).await;
+        let disk = MemDisk::new();
+        let file = disk.create(FILE).await.expect("a file");
+        file.append(INTERLEAVED).await.expect("a write");
+        let table = table(&disk, info);
+        assert_eq!(findings(&table).await, 0);
+        let first = TableCursor::first(&table, Caching::Pass).await;
+        assert_eq!(rest(&table, first.expect("a cursor")).await, sample());
+    });
+}
+
+#[test]
+fn the_data_blocks_of_a_group_are_adjacent() {
+    block_on(async {
+        let (disk, info) = build_separating(&sample(), 0, 40).await;
         let table = table(&disk, info);
         assert_eq!(findings(&table).await, 0);
         let tail = table.tail().await.expect("an index");
