@@ -8,6 +8,7 @@
 
 pub mod cluster;
 pub mod counts;
+#[path = "../../../src/cli/sicli/workload/bare_grpc.rs"]
 pub mod grpc;
 pub mod load;
 pub mod probes;

@@ -47,7 +47,10 @@ impl Stream {
             request_union: Some(RequestUnion::CreateRequest(create)),
         });
         let (method, requests) = ("/etcdserverpb.Watch/Watch", Vec::from_iter(requests));
-        let responses = store.connection(number).stream(method, &requests).await?;
+        let responses = store
+            .connection(number)
+            .send(method, &requests, false)
+            .await?;
         Ok(Stream(responses))
     }
 

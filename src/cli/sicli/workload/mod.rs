@@ -12,6 +12,7 @@
 //!   the highest percentiles are too optimistic.
 
 mod bare;
+mod bare_grpc;
 mod client;
 mod fill;
 mod list_append;

@@ -1,7 +1,9 @@
-//! gRPC on a bare HTTP/2 connection, for the frequent requests.
+//! gRPC on a bare HTTP/2 connection. The programs in `benches/api` include this file too.
 //!
-//! The load generator shares its cores with the servers. A complete client passes each call through two further tasks, and
+//! A load generator may share its cores with the servers. A complete client passes each call through two further tasks, and
 //! copies each message twice.
+
+use std::error::Error;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use h2::{
@@ -18,13 +20,20 @@ use sisyphus_proto::framing::{self, PREFIX_BYTES};
 use tokio::net::TcpStream;
 use tonic::{Code, Status, metadata::GRPC_CONTENT_TYPE};
 
-use crate::Result;
+/// The reason why a call has failed.
+pub type CallFailure = Box<dyn Error + Send + Sync>;
+
+type Result<T> = std::result::Result<T, CallFailure>;
+
+/// The size of the largest response, in bytes.
+const RESPONSE_BYTES_MAX: usize = 1 << 30;
 
 /// The flow-control windows of a stream and of a connection, in bytes. They are those of the complete client.
 const STREAM_WINDOW_BYTES: u32 = 2 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 5 << 20;
 
-/// A connection to one node. It is not opened again.
+/// A connection to one node. Clones share it, and it is not opened again.
+#[derive(Clone)]
 pub struct Connection {
     sender: SendRequest<Bytes>,
     authority: Authority,
@@ -43,6 +52,7 @@ pub struct Responses {
 
 impl Connection {
     /// Connects to `HOST:PORT`.
+    #[allow(clippy::disallowed_methods, reason = "no simulation has real sockets")]
     pub async fn open(endpoint: &str) -> Result<Connection> {
         let stream = TcpStream::connect(endpoint).await?;
         stream.set_nodelay(true)?;
@@ -68,12 +78,8 @@ impl Connection {
         Ok(response)
     }
 
-    /// Calls a method with a stream of requests, which stays open behind these.
-    pub async fn stream(&self, method: &'static str, first: &[impl Message]) -> Result<Responses> {
-        self.send(method, first, false).await
-    }
-
-    async fn send(
+    /// Begins a call with these requests. Unless it `is_complete`, their stream stays open.
+    pub async fn send(
         &self,
         method: &'static str,
         messages: &[impl Message],
@@ -108,6 +114,9 @@ impl Responses {
     pub async fn next<R: Message + Default>(&mut self) -> Result<R> {
         let prefix = self.read(PREFIX_BYTES).await?;
         let length = framing::announced_length(&prefix).ok_or("a response without a length")?;
+        if length > RESPONSE_BYTES_MAX {
+            return Err("the response is too large".into());
+        }
         Ok(R::decode(self.read(length).await?)?)
     }
 
