@@ -5,6 +5,7 @@ use std::{
     net::TcpListener,
     path::{Path, PathBuf},
     process::{Child, Command},
+    time::{Duration, Instant},
 };
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -13,6 +14,9 @@ use crate::Result;
 
 /// The usual number of nodes.
 pub const NODES: usize = 3;
+
+/// The longest time from SIGTERM to the end of a node.
+const STOP_TIME: Duration = Duration::from_secs(60);
 
 /// A server.
 #[derive(Clone, Debug)]
@@ -131,7 +135,11 @@ impl Cluster {
     pub fn stop(mut self) -> Result<()> {
         for process in &mut self.processes {
             kill_process(Pid::from_child(process), Signal::TERM)?;
-            let status = process.wait()?;
+            let until = Instant::now() + STOP_TIME;
+            while process.try_wait()?.is_none() && Instant::now() < until {
+                std::thread::sleep(Duration::from_millis(10));
+            }
+            let status = process.try_wait()?.ok_or("a node does not stop")?;
             if !status.success() {
                 return Err(format!("a node has ended with {status}").into());
             }

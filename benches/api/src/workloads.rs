@@ -98,7 +98,8 @@ pub const WORKLOADS: &[Workload] = &[
     workload!("rate limiter's script", redis::rate_limiter).beside(&[Baseline::Increments]),
 ];
 
-/// The workloads that train the compiler's profile, at [`TRAINING_SCALE`]. None has the sizes of a measured one.
+/// The workloads that train the compiler's profile, at [`TRAINING_SCALE`]. All have other numbers of keys and other seeds than
+/// the measured ones. The puts also have other sizes of values.
 pub const TRAINING: &[Workload] = &[
     workload!("slow mix", kubernetes::mix, 600.0),
     workload!("fast mix", kubernetes::mix, 1_700.0),
