@@ -76,4 +76,4 @@ pub use process_usage::ProcessUsage;
 pub use rate::{RateLimiter, TokenBucket};
 #[doc(hidden)]
 pub use read_only_disk::{ReadOnlyDisk, resolve_path};
-pub use threads::{GroupKind, movable, serving_runtime, single_runtime};
+pub use threads::{GroupKind, MovableSocket, movable, serving_runtime, single_runtime};

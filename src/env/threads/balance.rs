@@ -12,7 +12,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::{GroupKind, MovableGroup, ServingThreads, accounting::thread_cpu_time};
+use super::{GroupKind, MovableGroup, ServingThreads, accounting::thread_cpu_time, runtime_of};
 
 /// The time over which a load is measured.
 const INTERVAL: Duration = Duration::from_millis(50);
@@ -42,7 +42,7 @@ pub(super) struct GroupMoves {
 
 /// The state of one thread.
 pub(super) struct Balancer {
-    threads: Arc<ServingThreads>,
+    threads: ServingThreads,
     thread: usize,
     /// The number of the present interval, its start, and the thread's CPU time then.
     interval: u64,
@@ -63,7 +63,7 @@ impl ThreadLoad {
 
 impl Balancer {
     /// Creates the state of the calling thread, which has this number.
-    pub fn new(threads: Arc<ServingThreads>, thread: usize) -> Balancer {
+    pub fn new(threads: ServingThreads, thread: usize) -> Balancer {
         Balancer {
             threads,
             thread,
@@ -108,10 +108,10 @@ impl Balancer {
         let load = cpu
             .saturating_sub(self.began_cpu)
             .div_duration_f64(now - self.began);
-        *self.threads.loads[self.thread].0.lock() = Some((load, now));
-        let loads = Vec::from_iter(self.threads.loads.iter().map(|load| load.at(now)));
+        *self.threads[self.thread].load.0.lock() = Some((load, now));
+        let loads = Vec::from_iter(self.threads.iter().map(|it| it.load.at(now)));
         let moves = plan_moves(&loads, self.thread, self.active);
-        self.moves = moves.filter(|moves| self.threads.runtime(moves.to).is_some());
+        self.moves = moves.filter(|moves| runtime_of(&self.threads, moves.to).is_some());
         self.interval += 1;
         self.began = now;
         self.began_cpu = cpu;

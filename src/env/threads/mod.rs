@@ -4,8 +4,8 @@
 //! Work stealing pays that at any load, and so would a fixed thread for each connection. Here all tasks begin on the first thread.
 //!
 //! The unit that moves is a *group*: a [`movable`] future, such as a connection, with all tasks that it spawns. A group keeps its
-//! thread until `balance` assigns another one, and each of its tasks follows at its next poll. Sockets and timers stay with the
-//! thread that has created them, and wake their tasks from there.
+//! thread until `balance` assigns another one, and each of its tasks follows at its next poll. So does an accepted socket
+//! (`socket`). Other sockets and timers stay with the thread that has created them, and wake their tasks from there (`wakes`).
 //!
 //! No result depends on a task's thread. A simulation, which has one, draws the order of tasks instead.
 
@@ -17,8 +17,10 @@
 
 mod accounting;
 mod balance;
+mod socket;
 #[cfg(test)]
 mod tests;
+mod wakes;
 
 use std::{
     cell::{Cell, RefCell},
@@ -39,14 +41,18 @@ use tokio::{
     task::JoinSet,
 };
 
-pub use self::accounting::GroupKind;
-use self::balance::{Balancer, ThreadLoad};
+pub use self::{accounting::GroupKind, socket::MovableSocket};
+use self::{
+    balance::{Balancer, ThreadLoad},
+    wakes::{CachedWaker, RemoteWakes},
+};
 use super::on_drop::OnDrop;
 
 type BoxedFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 thread_local! {
-    static IS_SERVING: Cell<bool> = const { Cell::new(false) };
+    /// The number of this thread; `None` unless it serves requests.
+    static THREAD: Cell<Option<usize>> = const { Cell::new(None) };
     /// The balancer of this thread; `None` unless it is one of several that serve requests.
     static BALANCER: RefCell<Option<Balancer>> = const { RefCell::new(None) };
     /// The group of the task that is being polled.
@@ -54,19 +60,25 @@ thread_local! {
 }
 
 /// The threads of a process, by their numbers.
-struct ServingThreads {
+type ServingThreads = Arc<[ServingThread]>;
+
+/// One of them. It writes here at every poll, so no other one shares its cache lines.
+#[derive(Default)]
+#[repr(align(128))]
+struct ServingThread {
     /// A thread starts with its first group, and never ends. `None` if that has failed.
-    runtimes: Vec<OnceLock<Option<Handle>>>,
-    loads: Vec<ThreadLoad>,
-    /// True once the first runtime shuts down, whose timers would then panic in the tasks of other threads. Each thread holds
-    /// its own lock during a poll.
-    is_closed: Vec<RecursiveRwLock<bool>>,
+    runtime: OnceLock<Option<Handle>>,
+    load: ThreadLoad,
+    /// True once the first runtime shuts down, whose timers would then panic in the tasks of other threads. The thread holds
+    /// this lock during a poll.
+    is_closed: RecursiveRwLock<bool>,
+    wakes: RemoteWakes,
 }
 
 /// Tasks that move together.
 struct MovableGroup {
     kind: GroupKind,
-    threads: Arc<ServingThreads>,
+    threads: ServingThreads,
     /// The number of its thread.
     thread: AtomicUsize,
     /// The last interval of that thread in which it was active.
@@ -76,19 +88,16 @@ struct MovableGroup {
 /// Creates a runtime for the calling thread, whose [`movable`] futures may spread over so many threads in all.
 pub fn serving_runtime(count: usize) -> io::Result<Runtime> {
     let runtime = single_runtime()?;
-    IS_SERVING.set(true);
+    THREAD.set(Some(0));
     if count > 1 {
-        let threads = Arc::new(ServingThreads {
-            runtimes: vec![OnceLock::new(); count],
-            loads: (0..count).map(|_| ThreadLoad::default()).collect(),
-            is_closed: (0..count).map(|_| RecursiveRwLock::new(false)).collect(),
-        });
-        threads.runtimes[0].get_or_init(|| Some(runtime.handle().clone()));
+        let threads: ServingThreads = (0..count).map(|_| ServingThread::default()).collect();
+        (threads[0].runtime).get_or_init(|| Some(runtime.handle().clone()));
         BALANCER.set(Some(Balancer::new(threads.clone(), 0)));
-        let closing = OnDrop(move || threads.is_closed.iter().for_each(|it| *it.write() = true));
+        let all = threads.clone();
+        let closing = OnDrop(move || all.iter().for_each(|it| *it.is_closed.write() = true));
         runtime.spawn(async move {
             let _closing = closing;
-            pending::<()>().await;
+            threads[0].wakes.deliver().await;
         });
     }
     Ok(runtime)
@@ -96,7 +105,7 @@ pub fn serving_runtime(count: usize) -> io::Result<Runtime> {
 
 /// Returns true if the calling thread serves the requests of a server.
 pub(super) fn is_serving() -> bool {
-    IS_SERVING.get()
+    THREAD.get().is_some()
 }
 
 /// Creates a runtime that has only the calling thread.
@@ -130,35 +139,32 @@ fn join<T: Send + 'static>(
     }
 }
 
-impl ServingThreads {
-    /// Returns the runtime of a thread, which is started if need be.
-    fn runtime(self: &Arc<Self>, thread: usize) -> Option<&Handle> {
-        let start = || {
-            let started = self.clone().start(thread);
-            started
-                .inspect_err(|error| tracing::warn!("cannot start a thread: {error}"))
-                .ok()
-        };
-        self.runtimes[thread].get_or_init(start).as_ref()
-    }
+/// Returns the runtime of a thread, which is started if need be.
+fn runtime_of(threads: &ServingThreads, thread: usize) -> Option<&Handle> {
+    let start = || {
+        start_thread(threads.clone(), thread)
+            .inspect_err(|error| tracing::warn!("cannot start a thread: {error}"))
+            .ok()
+    };
+    threads[thread].runtime.get_or_init(start).as_ref()
+}
 
-    fn start(self: Arc<Self>, thread: usize) -> io::Result<Handle> {
-        // The thread creates its runtime, because a failure must not drop one within another.
-        let (started, handle) = std::sync::mpsc::sync_channel(1);
-        let serve = move || match single_runtime() {
-            Ok(runtime) => {
-                IS_SERVING.set(true);
-                BALANCER.set(Some(Balancer::new(self, thread)));
-                let _ = started.send(Ok(runtime.handle().clone()));
-                runtime.block_on(pending::<()>());
-            }
-            Err(error) => _ = started.send(Err(error)),
-        };
-        std::thread::Builder::new()
-            .name(format!("serving-{thread}"))
-            .spawn(serve)?;
-        handle.recv().map_err(io::Error::other)?
-    }
+fn start_thread(threads: ServingThreads, thread: usize) -> io::Result<Handle> {
+    // The thread creates its runtime, because a failure must not drop one within another.
+    let (started, handle) = std::sync::mpsc::sync_channel(1);
+    let serve = move || match single_runtime() {
+        Ok(runtime) => {
+            THREAD.set(Some(thread));
+            BALANCER.set(Some(Balancer::new(threads.clone(), thread)));
+            let _ = started.send(Ok(runtime.handle().clone()));
+            runtime.block_on(threads[thread].wakes.deliver());
+        }
+        Err(error) => _ = started.send(Err(error)),
+    };
+    std::thread::Builder::new()
+        .name(format!("serving-{thread}"))
+        .spawn(serve)?;
+    handle.recv().map_err(io::Error::other)?
 }
 
 impl MovableGroup {
@@ -168,7 +174,8 @@ impl MovableGroup {
         if BALANCER.with_borrow(Option::is_none) {
             return future.await;
         }
-        match poll_fn(|cx| self.poll_here(&mut future, cx)).await {
+        let mut waker = CachedWaker::default();
+        match poll_fn(|cx| self.poll_here(&mut future, &mut waker, cx)).await {
             Some(output) => output,
             None => Box::pin(self.run_elsewhere(future)).await,
         }
@@ -182,12 +189,12 @@ impl MovableGroup {
         let mut task = JoinSet::new();
         loop {
             let group = self.clone();
-            let future = future.clone();
+            let (future, mut waker) = (future.clone(), CachedWaker::default());
             let stay = poll_fn(move |cx| match &mut *future.lock() {
-                Some(future) => group.poll_here(future, cx),
+                Some(future) => group.poll_here(future, &mut waker, cx),
                 None => Poll::Ready(None),
             });
-            let runtime = self.threads.runtime(self.thread.load(Relaxed));
+            let runtime = runtime_of(&self.threads, self.thread.load(Relaxed));
             task.spawn_on(stay, runtime.expect("a group moves to a running thread"));
             match task.join_next().await {
                 Some(Ok(Some(output))) => return output,
@@ -203,9 +210,10 @@ impl MovableGroup {
     fn poll_here<T>(
         self: &Arc<Self>,
         future: &mut BoxedFuture<T>,
+        waker: &mut CachedWaker,
         cx: &mut Context<'_>,
     ) -> Poll<Option<T>> {
-        let is_closed = self.threads.is_closed[self.thread.load(Relaxed)].read();
+        let is_closed = self.threads[self.thread.load(Relaxed)].is_closed.read();
         if *is_closed {
             return Poll::Pending;
         }
@@ -215,6 +223,7 @@ impl MovableGroup {
         }
         let mut outer = GROUP.replace(Some(self.clone()));
         let _restore = OnDrop(|| GROUP.set(outer.take()));
+        let cx = &mut Context::from_waker(waker.of(self, cx.waker()));
         self.kind.account(|| future.as_mut().poll(cx)).map(Some)
     }
 }

@@ -1,6 +1,11 @@
 //! Tests of the moves between threads.
 
-use std::{thread::current, time::Duration};
+use std::{io::Write, net::TcpListener, thread::current, time::Duration};
+
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+};
 
 use super::{
     GroupKind::{Applier, Connection, ReplicaLoop},
@@ -8,7 +13,7 @@ use super::{
     balance::{GroupMoves, plan_moves},
     *,
 };
-use crate::task::{JoinError, oneshot, sleep, spawn, yield_now};
+use crate::task::{JoinError, oneshot, sleep, spawn, timeout, yield_now};
 
 /// Moves the group of the running task, and returns as soon as that runs there.
 async fn move_to(thread: usize) {
@@ -87,6 +92,50 @@ fn an_output_and_a_panic_on_another_thread_reach_the_caller() {
             Err(JoinError::Panicked)
         );
     });
+}
+
+#[test]
+fn all_tasks_that_another_thread_wakes_at_once_continue() {
+    serving_runtime(2).unwrap().block_on(async {
+        let (senders, receivers): (Vec<_>, Vec<_>) = (0..100).map(|_| oneshot::channel()).unzip();
+        let (moved, has_moved) = oneshot::channel();
+        let group = spawn(movable(Connection, async {
+            let tasks = Vec::from_iter(receivers.into_iter().map(|it| {
+                spawn(async {
+                    move_to(1).await;
+                    it.await
+                })
+            }));
+            move_to(1).await;
+            moved.send(()).unwrap();
+            for task in tasks {
+                task.await.unwrap().unwrap();
+            }
+        }));
+        has_moved.await.unwrap();
+        senders.into_iter().for_each(|it| it.send(()).unwrap());
+        assert_eq!(timeout(Duration::from_secs(30), group).await, Ok(Ok(())));
+    });
+}
+
+#[test]
+fn a_socket_on_another_thread_needs_the_first_one_no_more() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let first = serving_runtime(1).unwrap();
+    let near = first.block_on(TcpStream::connect(listener.local_addr().unwrap()));
+    let mut socket = MovableSocket::new(near.unwrap());
+    let (mut far, _) = listener.accept().unwrap();
+    let exchange = async move {
+        socket.write_u8(1).await.unwrap();
+        far.write_all(&[2]).unwrap();
+        socket.read_u8().await.unwrap()
+    };
+    let second = std::thread::spawn(|| {
+        THREAD.set(Some(1));
+        let exchange = async { timeout(Duration::from_secs(30), exchange).await };
+        single_runtime().unwrap().block_on(exchange)
+    });
+    assert_eq!(second.join().unwrap(), Ok(2));
 }
 
 #[test]

@@ -52,13 +52,17 @@ use sisyphus_base::types;
 use sisyphus_config as config;
 use sisyphus_env as env;
 
-use std::{io, net::Ipv4Addr, path::PathBuf, sync::Arc, time::Duration};
+use std::{borrow::Borrow, io, net::Ipv4Addr, path::PathBuf, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use tokio::{net::TcpStream, time::timeout};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
+    time::timeout,
+};
 use tokio_rustls::{
     TlsAcceptor, TlsConnector, client,
-    rustls::{ClientConfig, pki_types::ServerName},
+    rustls::{ClientConfig, ServerConnection, pki_types::ServerName},
     server::TlsStream,
 };
 
@@ -140,6 +144,15 @@ impl TlsContext {
     /// Performs the handshake of an accepted connection. Errors: the kind `InvalidData` if either side refuses the
     /// other.
     pub async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+        self.accept_on(stream).await
+    }
+
+    /// Does the same on a stream that wraps the socket.
+    #[doc(hidden)]
+    pub async fn accept_on<S>(&self, stream: S) -> io::Result<TlsStream<S>>
+    where
+        S: AsyncRead + AsyncWrite + Borrow<TcpStream> + Unpin,
+    {
         self.refresh().await;
         let settings = self.shared.current.lock().settings.server.clone();
         let settings = settings.ok_or_else(|| io::Error::other("this port has no certificate"))?;
@@ -151,7 +164,8 @@ impl TlsContext {
                 .as_ref()
                 .is_some_and(|peers| !peers.skips_names)
         {
-            self.check_member(&stream).await?;
+            let (socket, connection) = stream.get_ref();
+            self.check_member(socket.borrow(), connection).await?;
         }
         Ok(stream)
     }
@@ -169,8 +183,11 @@ impl TlsContext {
     }
 
     /// Compares the names in a peer's certificate. This may need DNS, which a handshake cannot wait for.
-    async fn check_member(&self, stream: &TlsStream<TcpStream>) -> io::Result<()> {
-        let (socket, connection) = stream.get_ref();
+    async fn check_member(
+        &self,
+        socket: &TcpStream,
+        connection: &ServerConnection,
+    ) -> io::Result<()> {
         let leaf = connection.peer_certificates().and_then(<[_]>::first);
         let leaf = leaf.and_then(|leaf| Certificate::parse(leaf).ok());
         let leaf =

@@ -42,7 +42,7 @@ mod unread;
 use std::{io, net::SocketAddr, pin::Pin, sync::Arc, time::Duration};
 
 use hyper::{HeaderMap, Request, Response};
-use sisyphus_env::{GroupKind, movable};
+use sisyphus_env::{GroupKind, MovableSocket, movable};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
@@ -315,8 +315,9 @@ impl<H: PortProtocol> ServerPort<H> {
                 stopping,
             })
         };
+        let stream = MovableSocket::new(stream);
         match &self.tls {
-            Some(tls) if is_tls => match tls.accept(stream).await {
+            Some(tls) if is_tls => match tls.accept_on(stream).await {
                 Ok(stream) => {
                     // Only verified certificates are there.
                     let certificates = stream.get_ref().1.peer_certificates();
