@@ -156,6 +156,10 @@ async fn the_removal_of_a_running_member_does_not_stop_that_of_a_dead_one() {
         &remove(2),
         "another member leaves the shards first",
     );
+    // Each leader logs the first of the attempts, of which there are about a hundred.
+    let log = String::from_iter((0..3).map(|at| cluster.log(at)));
+    let audited = log.matches("began to remove").count();
+    assert!((1..=3).contains(&audited), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
