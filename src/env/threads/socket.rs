@@ -28,7 +28,7 @@ pub struct MovableSocket {
 }
 
 #[derive(Clone, Copy)]
-enum Direction {
+enum SocketHalf {
     Read,
     Write,
 }
@@ -45,7 +45,7 @@ impl MovableSocket {
 
     fn poll<T>(
         &mut self,
-        direction: Direction,
+        half: SocketHalf,
         cx: &mut Context<'_>,
         poll: impl FnOnce(Pin<&mut TcpStream>, &mut Context<'_>) -> Poll<T>,
     ) -> Poll<T> {
@@ -59,7 +59,7 @@ impl MovableSocket {
         }
         let polled = poll(Pin::new(&mut self.stream), cx);
         if polled.is_pending() {
-            self.waiting[direction as usize].clone_from(cx.waker());
+            self.waiting[half as usize].clone_from(cx.waker());
         }
         polled
     }
@@ -81,7 +81,7 @@ impl AsyncRead for MovableSocket {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.poll(Direction::Read, cx, |it, cx| it.poll_read(cx, buffer))
+        self.poll(SocketHalf::Read, cx, |it, cx| it.poll_read(cx, buffer))
     }
 }
 
@@ -91,7 +91,7 @@ impl AsyncWrite for MovableSocket {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.poll(Direction::Write, cx, |it, cx| it.poll_write(cx, bytes))
+        self.poll(SocketHalf::Write, cx, |it, cx| it.poll_write(cx, bytes))
     }
 
     fn poll_write_vectored(
@@ -99,7 +99,7 @@ impl AsyncWrite for MovableSocket {
         cx: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.poll(Direction::Write, cx, |it, cx| {
+        self.poll(SocketHalf::Write, cx, |it, cx| {
             it.poll_write_vectored(cx, parts)
         })
     }

@@ -4,7 +4,7 @@
 
 use std::{
     mem,
-    sync::{Arc, atomic::Ordering::Relaxed},
+    sync::Arc,
     task::{Wake, Waker},
 };
 
@@ -22,7 +22,10 @@ pub(super) struct RemoteWakes {
 
 /// The waker of a task in a group.
 struct GroupWaker {
+    /// It leads to the threads. Their own counter of references would be written by all of them.
     group: Arc<MovableGroup>,
+    /// The thread of the task, which its group may have left.
+    thread: usize,
     task: Waker,
 }
 
@@ -58,21 +61,23 @@ impl Wake for GroupWaker {
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        let home = self.group.thread.load(Relaxed);
-        match THREAD.get().is_some_and(|thread| thread != home) {
-            true => self.group.threads[home].wakes.push(self.task.clone()),
+        match THREAD.get().is_some_and(|thread| thread != self.thread) {
+            true => (self.group.threads[self.thread].wakes).push(self.task.clone()),
             false => self.task.wake_by_ref(),
         }
     }
 }
 
 impl CachedWaker {
-    /// Returns the waker for a task of this group.
+    /// Returns the waker for a task of this group, on the calling thread.
     pub fn of(&mut self, group: &Arc<MovableGroup>, task: &Waker) -> &Waker {
         self.0.take_if(|(known, _)| !known.task.will_wake(task));
         let create = || {
-            let (group, task) = (group.clone(), task.clone());
-            let waker = Arc::new(GroupWaker { group, task });
+            let waker = Arc::new(GroupWaker {
+                group: group.clone(),
+                thread: THREAD.get().expect("a group is polled on a serving thread"),
+                task: task.clone(),
+            });
             (waker.clone(), waker.into())
         };
         &self.0.get_or_insert_with(create).1
