@@ -12,7 +12,7 @@ use sisyphus_proto::generated::etcdserverpb::{
 };
 use tonic::transport::{Channel, Endpoint};
 
-use crate::{Result, cluster::Cluster, grpc::Connection, load, usage::cpu_s};
+use crate::{Result, cluster::Cluster, grpc::BareConnection, load, usage::cpu_s};
 
 /// The number of connections to each endpoint. An HTTP/2 connection has a limited number of streams.
 const CONNECTIONS: usize = 8;
@@ -57,9 +57,9 @@ pub fn prefix(folder: &str) -> RangeRequest {
 }
 
 /// Returns a connection to a node as soon as that executes a write.
-async fn await_service(endpoint: &str, until: Instant) -> Result<Connection> {
+async fn await_service(endpoint: &str, until: Instant) -> Result<BareConnection> {
     let attempt = async || {
-        let connection = Connection::open(endpoint).await?;
+        let connection = BareConnection::open(endpoint).await?;
         let request = PutRequest {
             key: "started".into(),
             ..PutRequest::default()
@@ -79,7 +79,7 @@ async fn await_service(endpoint: &str, until: Instant) -> Result<Connection> {
 #[derive(Clone)]
 pub struct Store {
     /// The connections for frequent requests.
-    connections: Arc<[Connection]>,
+    connections: Arc<[BareConnection]>,
     /// The complete clients for the others. Each connects at its first use.
     channels: Arc<[Channel]>,
     pids: Arc<[u32]>,
@@ -114,7 +114,7 @@ impl Store {
     }
 
     /// Returns one of the bare connections. Consecutive numbers are of different nodes.
-    pub fn connection(&self, number: usize) -> &Connection {
+    pub fn connection(&self, number: usize) -> &BareConnection {
         &self.connections[number % self.connections.len()]
     }
 

@@ -7,7 +7,7 @@ use sisyphus_checker::history::{Call, Outcome};
 use tonic::Status;
 
 use super::{
-    bare_grpc::{CallFailure, Connection},
+    bare_grpc::{BareConnection, CallFailure},
     client::seen,
 };
 use crate::{
@@ -26,7 +26,7 @@ const ERROR_PAUSE: Duration = Duration::from_millis(10);
 /// A client of one endpoint. Clones share the connection.
 #[derive(Clone)]
 pub(super) struct BareClient {
-    connection: Connection,
+    connection: BareConnection,
     address: String,
     timeout: Duration,
 }
@@ -35,7 +35,7 @@ impl BareClient {
     /// Connects to `address`. That and every call end `within` this time.
     pub async fn connect(address: &str, within: Duration) -> Result<BareClient, CallFailure> {
         Ok(BareClient {
-            connection: timeout(within, Connection::open(address)).await??,
+            connection: timeout(within, BareConnection::open(address)).await??,
             address: address.to_owned(),
             timeout: within,
         })

@@ -23,7 +23,7 @@ use tonic::{Code, Status, metadata::GRPC_CONTENT_TYPE};
 /// The reason why a call has failed.
 pub type CallFailure = Box<dyn Error + Send + Sync>;
 
-type Result<T> = std::result::Result<T, CallFailure>;
+type CallResult<T> = Result<T, CallFailure>;
 
 /// The size of the largest response, in bytes.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
@@ -34,7 +34,7 @@ const CONNECTION_WINDOW_BYTES: u32 = 5 << 20;
 
 /// A connection to one node. Clones share it, and it is not opened again.
 #[derive(Clone)]
-pub struct Connection {
+pub struct BareConnection {
     sender: SendRequest<Bytes>,
     authority: Authority,
 }
@@ -50,10 +50,10 @@ pub struct Responses {
     unread: Bytes,
 }
 
-impl Connection {
+impl BareConnection {
     /// Connects to `HOST:PORT`.
     #[allow(clippy::disallowed_methods, reason = "no simulation has real sockets")]
-    pub async fn open(endpoint: &str) -> Result<Connection> {
+    pub async fn open(endpoint: &str) -> CallResult<BareConnection> {
         let stream = TcpStream::connect(endpoint).await?;
         stream.set_nodelay(true)?;
         let (sender, driver) = Builder::new()
@@ -63,7 +63,7 @@ impl Connection {
             .await?;
         tokio::spawn(driver);
         let authority = endpoint.parse()?;
-        Ok(Connection { sender, authority })
+        Ok(BareConnection { sender, authority })
     }
 
     /// Calls a method with one request and one response.
@@ -71,7 +71,7 @@ impl Connection {
         &self,
         method: &'static str,
         request: impl Message,
-    ) -> Result<R> {
+    ) -> CallResult<R> {
         let mut responses = self.send(method, &[request], true).await?;
         let response = responses.next().await?;
         while responses.fill().await? {}
@@ -84,7 +84,7 @@ impl Connection {
         method: &'static str,
         messages: &[impl Message],
         is_complete: bool,
-    ) -> Result<Responses> {
+    ) -> CallResult<Responses> {
         let uri = Uri::builder()
             .scheme(Scheme::HTTP)
             .authority(self.authority.clone())
@@ -111,7 +111,7 @@ impl Connection {
 
 impl Responses {
     /// Returns the next response. Errors: the call has ended.
-    pub async fn next<R: Message + Default>(&mut self) -> Result<R> {
+    pub async fn next<R: Message + Default>(&mut self) -> CallResult<R> {
         let prefix = self.read(PREFIX_BYTES).await?;
         let length = framing::announced_length(&prefix).ok_or("a response without a length")?;
         if length > RESPONSE_BYTES_MAX {
@@ -121,7 +121,7 @@ impl Responses {
     }
 
     /// Reads so many bytes. They are copied only if they span several frames.
-    async fn read(&mut self, length: usize) -> Result<Bytes> {
+    async fn read(&mut self, length: usize) -> CallResult<Bytes> {
         let mut joined = BytesMut::new();
         while joined.len() < length {
             if self.unread.is_empty() && !self.fill().await? {
@@ -138,7 +138,7 @@ impl Responses {
     }
 
     /// Receives the next frame. Returns false at the end of a successful call.
-    async fn fill(&mut self) -> Result<bool> {
+    async fn fill(&mut self) -> CallResult<bool> {
         if let Some(data) = self.body.data().await.transpose()? {
             self.body.flow_control().release_capacity(data.len())?;
             self.unread = data;
