@@ -116,6 +116,8 @@ impl Gateway {
     }
 
     /// Returns the memory of the keys that a write may return, in bytes. A range of more than a page counts as the largest reply.
+    ///
+    /// A transaction would fetch all keys in one round, but would hold them before their memory is reserved.
     async fn estimate_reply(&self, txn: &Txn, context: &RequestContext) -> GatewayResult<usize> {
         let patience = self.election_timeout().min(self.remaining(context) / 4);
         let context = self.context(patience).for_caller(context.caller.clone());
