@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     config::{Config, ConfigError},
+    env::platform,
     lifecycle::settings::Settings,
     server::{Server, process_budget},
 };
@@ -105,7 +106,7 @@ impl Serve {
     pub(super) async fn run(self) -> Result<(), ProgramError> {
         let settings = self.source.load_all()?;
         if let Some(bytes) = process_budget(&settings) {
-            limit_freed_memory(bytes);
+            limit_unused_memory(bytes);
         }
         warn_of_two_ports(&settings);
         if self.check {
@@ -129,11 +130,12 @@ impl Serve {
 }
 
 /// Makes the allocator return freed memory to the system at once, if the budget is small. Otherwise it keeps it for a second, which
-/// saves page faults, but adds up to 100 MiB after a few large requests.
-fn limit_freed_memory(budget_bytes: u64) {
+/// saves page faults, but adds up to 100 MiB after a few large requests. Huge pages would also fill the gaps in each thread's heap.
+fn limit_unused_memory(budget_bytes: u64) {
     const ROOMY_BYTES: u64 = 512 << 20;
     if budget_bytes < ROOMY_BYTES {
         mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
+        platform::avoid_huge_pages();
     }
 }
 

@@ -14,6 +14,7 @@ use rustix::{
     io::{Errno, ReadWriteFlags, preadv2},
     mm::Advice,
     process::setpriority_process,
+    thread::disable_transparent_huge_pages,
 };
 
 pub use self::proc::{process_usage, resident_bytes};
@@ -75,4 +76,9 @@ pub fn abstract_socket(name: &[u8]) -> io::Result<SocketAddr> {
 /// Sets the nice value of the calling thread alone. If it is not permitted, the priority stays.
 pub fn lower_thread_priority(nice: i32) {
     let _ = setpriority_process(None, nice);
+}
+
+/// Has this process get no further transparent huge pages, whatever it advises. A kernel may decline.
+pub fn avoid_huge_pages() {
+    let _ = disable_transparent_huge_pages(true);
 }

@@ -12,6 +12,7 @@
 //! | [`control_groups`] | `/proc` | none |
 //! | [`abstract_socket`] | the abstract namespace of Unix sockets | an error |
 //! | [`MAPPING_ADVICE`] | huge pages, faulted in at once | none |
+//! | [`avoid_huge_pages`] | `prctl` | nothing |
 //!
 //! The feature `portable` selects the second variant on Linux too, so that it can be tested there.
 //!

@@ -58,6 +58,9 @@ pub fn abstract_socket(_name: &[u8]) -> io::Result<SocketAddr> {
 /// Does nothing: by POSIX a nice value belongs to the whole process, so clients would be served later too.
 pub fn lower_thread_priority(_nice: i32) {}
 
+/// Does nothing: POSIX has no such call.
+pub fn avoid_huge_pages() {}
+
 /// Returns the memory of this process that is present in RAM, in bytes; `None` on an unknown system.
 pub fn resident_bytes() -> Option<u64> {
     let (id, mut system) = (sysinfo::get_current_pid().ok()?, System::new().ok()?);

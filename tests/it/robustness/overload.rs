@@ -407,3 +407,12 @@ async fn leases_are_limited_by_the_budget_and_a_finding_before_that() {
     (call::<LeaseRevokeResponse>(&on, "Lease/LeaseRevoke", &revoke).await).unwrap();
     grant(101).await.unwrap();
 }
+
+/// They would fill the gaps in the heap of each thread, and the watches of a large deletion would be closed for that memory.
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_with_a_small_budget_has_no_huge_pages() {
+    let (cluster, _) = start("overload-huge-pages", &[]).await;
+    let status = std::fs::read_to_string(format!("/proc/{}/status", cluster.process(0))).unwrap();
+    assert!(status.contains("THP_enabled:\t0"), "{status}");
+}
