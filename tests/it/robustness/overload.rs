@@ -408,7 +408,7 @@ async fn leases_are_limited_by_the_budget_and_a_finding_before_that() {
     grant(101).await.unwrap();
 }
 
-/// They would fill the gaps in the heap of each thread, and the watches of a large deletion would be closed for that memory.
+/// Huge pages would fill the gaps in the heap of each thread, and the watches of a large deletion would be closed for that memory.
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_with_a_small_budget_has_no_huge_pages() {
