@@ -45,10 +45,7 @@ use self::{
 use crate::{
     env::{rare, task::select},
     machine::Reader,
-    node::{
-        Event,
-        replica::repair::{ConsistencyCheck, ReportedLosses, StateDamage, log_loss},
-    },
+    node::replica::repair::{ConsistencyCheck, ReportedLosses, StateDamage, log_loss},
     raft::{Body, Capacity, Message, Ready},
     rpc::PeerBody,
     types::Index,
@@ -302,8 +299,8 @@ impl Replica {
     }
 
     fn step(&mut self, message: Message) {
+        self.progress.observe_arrival(&self.group, &message);
         let (group, board, from) = (&mut self.group, &self.progress.board, message.from);
-        group.outbox.observe(Event::Received { message: &message });
         if message.body == Body::TimeoutNow {
             self.disk.transferred();
         }

@@ -6,7 +6,7 @@ use crate::{
         Event,
         status::{RaftStatus, StatusCell},
     },
-    raft::Membership,
+    raft::{Membership, Message},
     types::{Index, Term},
 };
 
@@ -53,6 +53,15 @@ impl ProgressReports {
             self.seen.1 = commit;
             outbox.observe(Event::Committed { index: commit });
         }
+    }
+
+    /// Reports a message that Raft is about to process. One of a later term may end a leadership and discard a membership
+    /// that began in this very batch, so those are reported first.
+    pub fn observe_arrival(&mut self, group: &RaftGroup, message: &Message) {
+        if message.term > group.raft.term() {
+            self.observe(group);
+        }
+        group.outbox.observe(Event::Received { message });
     }
 
     /// Publishes the status. `pending` counts the requests that wait for a leader or an entry.
