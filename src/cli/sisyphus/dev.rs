@@ -7,7 +7,7 @@ use clap::Args;
 use super::{
     ProgramError,
     output::announce,
-    run::{run_until_stopped, start_logging},
+    run::{limit_unused_memory, run_until_stopped, start_logging},
 };
 use crate::{
     config::{Auth, Config, ConfigError, HistoryLimit, InitialMember, Limits, Listen, Tls},
@@ -97,6 +97,7 @@ impl Dev {
                 has_fallback: true,
                 ..RespOptions::default()
             };
+            limit_unused_memory(&settings);
             servers.push(Server::start_with(settings, Some(listeners), former).await?);
         }
         self.summary(&servers).iter().for_each(announce);

@@ -1,4 +1,4 @@
-//! Runtime, logging and signal handling for the commands of the server.
+//! Runtime, allocator, logging and signal handling for the commands of the server.
 
 use std::{
     convert::Infallible,
@@ -18,10 +18,11 @@ use tokio::{
 use super::{ProgramError, etcd::WARNINGS_TARGET, log_filter, readiness, systemd};
 use crate::{
     env::{
-        log_output,
+        log_output, platform,
         task::{select, timeout},
     },
-    server::Server,
+    lifecycle::settings::Settings,
+    server::{Server, process_budget},
 };
 
 /// Signals within this time after the first one do not count as a second one. A terminal, a shell and a supervisor
@@ -45,6 +46,16 @@ struct Signals {
 /// must not use it.
 pub(super) fn say(line: impl Display) {
     let _ = writeln!(stdout(), "{line}");
+}
+
+/// Makes the allocator return freed memory to the system at once, if the budget is small. Otherwise it keeps it for a second, which
+/// saves page faults, but adds up to 100 MiB after a few large requests. Huge pages would also fill the gaps in each thread's heap.
+pub(super) fn limit_unused_memory(settings: &Settings) {
+    const ROOMY_BYTES: u64 = 512 << 20;
+    if process_budget(settings).is_some_and(|bytes| bytes < ROOMY_BYTES) {
+        mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
+        platform::avoid_huge_pages();
+    }
 }
 
 /// Runs a command to completion. Errors: those of the command, or the runtime could not be built.

@@ -12,13 +12,12 @@ use super::{
     etcd::{self, EtcdFlags, Notices, WARNINGS_TARGET},
     flags::Flags,
     output::announce,
-    run::{run_until_stopped, say, start_logging},
+    run::{limit_unused_memory, run_until_stopped, say, start_logging},
 };
 use crate::{
     config::{Config, ConfigError},
-    env::platform,
     lifecycle::settings::Settings,
-    server::{Server, process_budget},
+    server::Server,
 };
 
 /// The size of the largest configuration file, in bytes.
@@ -105,9 +104,7 @@ impl Serve {
     /// Serves until a signal arrives, or only checks the settings.
     pub(super) async fn run(self) -> Result<(), ProgramError> {
         let settings = self.source.load_all()?;
-        if let Some(bytes) = process_budget(&settings) {
-            limit_unused_memory(bytes);
-        }
+        limit_unused_memory(&settings);
         warn_of_two_ports(&settings);
         if self.check {
             return check(&settings).await;
@@ -126,16 +123,6 @@ impl Serve {
             Ok(vec![server])
         };
         run_until_stopped(false, start).await
-    }
-}
-
-/// Makes the allocator return freed memory to the system at once, if the budget is small. Otherwise it keeps it for a second, which
-/// saves page faults, but adds up to 100 MiB after a few large requests. Huge pages would also fill the gaps in each thread's heap.
-fn limit_unused_memory(budget_bytes: u64) {
-    const ROOMY_BYTES: u64 = 512 << 20;
-    if budget_bytes < ROOMY_BYTES {
-        mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, 0);
-        platform::avoid_huge_pages();
     }
 }
 
