@@ -323,20 +323,25 @@ async fn probe(cluster: &Cluster, at: usize) -> String {
     }
 }
 
-/// Returns the leader and the term that each node knows.
-async fn leaders(cluster: &Cluster) -> Vec<(u64, u64)> {
+/// Returns the latest term of shard 0.
+async fn term(cluster: &Cluster) -> u64 {
     let answered = async {
         loop {
             if let Some(statuses) = cluster.statuses().await {
-                return statuses
-                    .iter()
-                    .map(|it| (it.leader, it.raft_term))
-                    .collect();
+                return statuses.iter().map(|it| it.raft_term).max().unwrap();
             }
             sleep(PROBE_INTERVAL).await;
         }
     };
     timeout(PATIENCE, answered).await.unwrap()
+}
+
+/// Counts the times that a leader of shard 0 has handed over by itself, as one does that is slower than the others.
+fn transfers(cluster: &Cluster) -> u64 {
+    let logs: String = (0..NODES).map(|at| cluster.log(at)).collect();
+    let is_transfer =
+        |line: &&str| line.contains("s0: ") && line.contains("transferring leadership");
+    logs.lines().filter(is_transfer).count() as u64
 }
 
 async fn send_all(name: &str, shards: usize) {
@@ -356,7 +361,7 @@ async fn send_all(name: &str, shards: usize) {
     let to = cluster.address(leader).parse().unwrap();
     enable_users(to).await;
     let token = login(to, "root").await;
-    let before = leaders(&cluster).await;
+    let first_term = term(&cluster).await;
     for (protocol, rows) in [
         ("gRPC", grpc_rows()),
         ("JSON", json_rows()),
@@ -377,7 +382,8 @@ async fn send_all(name: &str, shards: usize) {
             }
         }
     }
-    assert_eq!(leaders(&cluster).await, before);
+    let elections = term(&cluster).await - first_term;
+    assert!(elections <= transfers(&cluster), "a leader has timed out");
     cluster.assert_all_run();
 }
 
