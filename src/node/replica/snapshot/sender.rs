@@ -110,6 +110,9 @@ struct ActiveTransfer {
     patience: Duration,
     /// The time of the last progress, in microseconds of the node's clock.
     progress_us: u64,
+    /// True if, since then, the receiver has missed a chunk that it had acknowledged. That reply was late, or the receiver has
+    /// restarted and taken a late offer for the beginning of this transfer.
+    misses_acknowledged: bool,
     /// The count of applied bytes up to which the chunks so far keep their [lead](LEAD_OVER_WRITES).
     leads_until_bytes: u64,
 }
@@ -157,6 +160,7 @@ impl ActiveTransfer {
             since: 0,
             next: 0,
             patience: PATIENCE_MIN,
+            misses_acknowledged: false,
         }
     }
 
@@ -223,6 +227,7 @@ impl ActiveTransfer {
     async fn wait(&mut self) -> Option<Ended> {
         match self.hear().await {
             Ok(Some(word)) => self.react(word),
+            Ok(None) if self.misses_acknowledged => Some(Ended(false)),
             Ok(None) => {
                 for chunk in self.window.probes() {
                     self.send(PeerBody::SnapshotChunk(chunk));
@@ -261,6 +266,7 @@ impl ActiveTransfer {
                 if missing {
                     rare::probe("a snapshot chunk was lost");
                     self.window.report_missing(sequence);
+                    self.misses_acknowledged |= self.window.has_passed(sequence);
                 }
                 while let Some(chunk) = self.window.next_repetition() {
                     self.send(PeerBody::SnapshotChunk(chunk));
@@ -277,6 +283,7 @@ impl ActiveTransfer {
     fn made_progress(&mut self) {
         self.patience = (2 * self.window.round_trip()).clamp(PATIENCE_MIN, patience_max());
         self.progress_us = self.resources.pace.clock.now_us();
+        self.misses_acknowledged = false;
     }
 
     /// Sends the next chunk as soon as the load and the rate limit allow it.

@@ -96,6 +96,11 @@ impl TransferWindow {
         true
     }
 
+    /// Returns true if the chunk `sequence` has left the window, and cannot be sent again.
+    pub fn has_passed(&self, sequence: u32) -> bool {
+        (self.chunks.front()).is_some_and(|(chunk, _)| sequence < chunk.sequence)
+    }
+
     /// Has all chunks sent again if the first one is `sequence`, once. The receiver reports a missing chunk for every later one.
     pub fn report_missing(&mut self, sequence: u32) {
         let is_first = (self.chunks.front()).is_some_and(|(chunk, _)| chunk.sequence == sequence);

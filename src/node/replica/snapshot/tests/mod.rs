@@ -4,8 +4,8 @@ use rig::{CHUNK_BYTES, Receiving, Transfer, apply_to, filled};
 
 use crate::{
     env::{Clock, Disk, MemDisk, task::yield_now},
-    node::replica::{inputs::StageCompletion, snapshot::window::WINDOW_CHUNKS_MIN},
-    rpc::{PeerBody, SnapshotWord},
+    node::replica::snapshot::window::WINDOW_CHUNKS_MIN,
+    rpc::{PeerBody, SnapshotOffer, SnapshotWord},
 };
 
 mod rig;
@@ -60,30 +60,25 @@ async fn a_receiver_that_restarts_half_way_begins_again_without_leftovers() {
 }
 
 #[tokio::test]
-async fn a_chunk_of_an_unknown_transfer_is_refused() {
+async fn a_transfer_ends_soon_after_its_receiver_has_restarted_even_if_its_offer_arrives_again() {
     let source = filled().await;
-    let mut receiving = Receiving::new(MemDisk::new()).await;
-    let mut transfer = Transfer::begin(&source, 1, 1);
-    let mut chunks = 0;
-    let mut restarted = false;
-    let ended = loop {
-        let body = transfer.wire.take();
-        for body in body {
-            chunks += usize::from(matches!(body, PeerBody::SnapshotChunk(_)));
-            if chunks == 5 && !restarted {
-                restarted = true;
-                receiving = receiving.restart().await;
-            }
-            if let Some(ack) = receiving.take(body).await {
-                let _ = transfer.acks.send(ack).await;
-            }
-        }
-        if let Ok(StageCompletion::SnapshotSent { ok, .. }) = transfer.done.try_recv() {
-            break ok;
-        }
-        yield_now().await;
+    let offer = SnapshotOffer {
+        transfer: 1,
+        term: 1,
+        at: source.applied(),
     };
-    assert!(!ended, "the sender must begin again");
+    for late_offer in [None, Some(offer)] {
+        let mut receiving = Receiving::new(MemDisk::new()).await;
+        let mut transfer = Transfer::begin(&source, offer.term, offer.transfer);
+        transfer.deliver(&mut receiving, 4).await;
+        let mut receiving = receiving.restart().await;
+        if let Some(offer) = late_offer {
+            let ack = receiving.take(PeerBody::SnapshotOffer(offer)).await;
+            assert!(matches!(ack.unwrap().word, SnapshotWord::Welcome { .. }));
+        }
+        assert!(!transfer.run(&mut receiving, Some).await);
+        assert!(transfer.sent < 2 * WINDOW_CHUNKS_MIN, "{}", transfer.sent);
+    }
 }
 
 #[tokio::test]

@@ -249,8 +249,8 @@ impl Transfer {
         }
     }
 
-    /// Delivers messages until `count` chunks have arrived, then breaks the connection.
-    pub async fn break_after(mut self, to: &mut Receiving, count: usize) {
+    /// Delivers messages until `count` chunks have arrived.
+    pub async fn deliver(&self, to: &mut Receiving, count: usize) {
         let mut arrived = 0;
         while arrived < count {
             for body in self.wire.take() {
@@ -264,6 +264,11 @@ impl Transfer {
             }
             yield_now().await;
         }
+    }
+
+    /// Does the same, then breaks the connection.
+    pub async fn break_after(mut self, to: &mut Receiving, count: usize) {
+        self.deliver(to, count).await;
         // The replica cancels the transfer.
         drop(self.acks);
         while self.done.recv().await.is_some() {}
