@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use super::plan_choice::PlanChoice;
 use crate::{
-    coverage::WRITES_LOST,
+    coverage::{MAJORITY_LOST, WRITES_LOST},
     oracle::Violation,
     output::{out, outln},
     plan::Plan,
@@ -104,8 +104,10 @@ fn remarks(plan: &Plan, outcome: &RunOutcome) -> String {
         };
         text += &format!("faults[{place}] {remark}: {fault}\n");
     }
-    if outcome.coverage.runs(WRITES_LOST) > 0 {
-        text += &format!("{WRITES_LOST}: from then on it owed less, see {MANUAL}#losses\n");
+    for loss in [WRITES_LOST, MAJORITY_LOST] {
+        if outcome.coverage.runs(loss) > 0 {
+            text += &format!("{loss}: from then on it owed less, see {MANUAL}#losses\n");
+        }
     }
     text
 }
@@ -126,22 +128,44 @@ fn replay_side(plan: &SidePlan) -> Replayed {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
+
+    /// Replays a plan with three nodes and this fault. Returns the output, which must say that it has passed.
+    fn pass_with(fault: Value) -> String {
+        let mut plans = (0..).map(Plan::draw);
+        let plan = plans.find(|it| it.nodes == 3 && it.faults.is_empty());
+        let plan = Plan {
+            faults: vec![serde_json::from_value(fault).unwrap()],
+            ..plan.unwrap()
+        };
+        let text = replay_cluster(&plan, false).text;
+        assert!(text.contains("passed in the cluster, 1 of 1"), "{text}");
+        text
+    }
 
     #[test]
     fn a_lasting_fault_of_a_majority_is_reported_as_ended() {
-        let mut plan = (0..)
-            .map(Plan::draw)
-            .find(|it| it.nodes == 3 && it.faults.is_empty());
-        let plan = plan.as_mut().unwrap();
-        for (nodes, is_ended) in [("[1]", false), ("[1, 2]", true)] {
-            let crash = format!(
-                r#"{{"when": {{"kind": "settled"}}, "until": {{"kind": "never"}}, "what": {{"kind": "crash", "who": {{"nodes": {nodes}}}}}}}"#
-            );
-            plan.faults = vec![serde_json::from_str(&crash).unwrap()];
-            let text = replay_cluster(plan, false).text;
-            assert!(text.contains("passed in the cluster, 1 of 1"), "{text}");
+        for (nodes, is_ended) in [(&[1][..], false), (&[1, 2], true)] {
+            let text = pass_with(json!({
+                "when": { "kind": "settled" },
+                "what": { "kind": "crash", "who": { "nodes": nodes } },
+                "until": { "kind": "never" },
+            }));
             assert_eq!(text.contains("faults[0] did not last"), is_ended, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_pass_without_a_majority_says_that_less_was_owed() {
+        for (nodes, is_lost) in [(&[1][..], false), (&[1, 2], true)] {
+            let text = pass_with(json!({
+                "when": { "kind": "at", "ms": 1_000 },
+                "what": { "kind": "wipe", "who": { "nodes": nodes } },
+                "until": { "kind": "after", "ms": 300 },
+            }));
+            assert_eq!(text.contains(MAJORITY_LOST), is_lost, "{text}");
         }
     }
 }

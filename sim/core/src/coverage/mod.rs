@@ -113,7 +113,7 @@ pub const PROBES: &[&str] = &[
     "an operator stopped a damaged leader",
     "a new cluster was forced",
     "a new cluster was forced again after a power loss",
-    "a majority was lost for good",
+    MAJORITY_LOST,
     "a cluster served again after damage to all its logs",
     "a node stopped gracefully",
     "a restore was refused",
@@ -178,6 +178,9 @@ pub const PROBES: &[&str] = &[
 
 /// The event after which a run is beyond the fault budget.
 pub const WRITES_LOST: &str = "writes were lost while their only copy was out of reach";
+
+/// The event after which a cluster owes no service.
+pub const MAJORITY_LOST: &str = "a majority was lost for good";
 
 /// Rare events that may need more than 2,000 runs.
 const SCARCE: [&str; 18] = [

@@ -19,7 +19,7 @@ use sisyphus::{
 use sisyphus_checker::history::Call;
 
 use super::{Judge, health::LAG_PATIENCE_US};
-use crate::{client::key, oracle::OracleResult, world::replicas};
+use crate::{client::key, coverage::MAJORITY_LOST, oracle::OracleResult, world::replicas};
 
 impl Judge {
     /// Runs these checks.
@@ -30,7 +30,7 @@ impl Judge {
         if is_whole {
             world.check(|oracles| oracles.abandon_revisions());
             world.check_history(&BTreeMap::new())?;
-            world.saw("a majority was lost for good");
+            world.saw(MAJORITY_LOST);
             world.exceed_budget();
         }
         for slot in world.slots() {
