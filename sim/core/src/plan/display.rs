@@ -244,6 +244,7 @@ fn field(name: &str, value: &Value) -> Option<String> {
         (_, Value::String(text)) if text.is_empty() => return None,
         (_, Value::Bool(true)) => words.clone(),
         ("ordinal", _) => format!("pod {}", plain(value)),
+        ("room_bytes", room) if room == 0 => "no room".to_owned(),
         (_, Value::Number(n)) if n.as_f64() == Some(0.0) => return None,
         ("who" | "side" | "shape" | "kind" | "verb", value) => plain(value),
         ("nodes", Value::Array(_)) => plain(value),
