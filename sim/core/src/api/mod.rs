@@ -44,7 +44,7 @@ pub(crate) use self::{
     connections::{CallerConnection, CallerConnections},
     generate::{ClientMemory, OperationDraws},
     identity::with_identity,
-    redis::{COMMAND_TIMEOUT, RedisFrontEnd},
+    redis::RedisFrontEnd,
     services::Services,
 };
 pub use self::{

@@ -12,9 +12,6 @@ use sisyphus::{
 
 use super::redis_pool::SimulatedPool;
 
-/// The time that a command has.
-pub(crate) const COMMAND_TIMEOUT: Duration = Duration::from_millis(600);
-
 /// The front end with its memory budget.
 #[derive(Clone)]
 pub(crate) struct RedisFrontEnd {
@@ -23,15 +20,21 @@ pub(crate) struct RedisFrontEnd {
 }
 
 impl RedisFrontEnd {
-    /// Creates the front end of a process with these random numbers.
-    pub fn new(gateway: &Gateway, auth: Authenticator, clock: &Clock, rng: &Rng) -> Self {
+    /// Creates the front end of a process with these random numbers. Each command has `timeout`.
+    pub fn new(
+        gateway: &Gateway,
+        auth: Authenticator,
+        clock: &Clock,
+        rng: &Rng,
+        timeout: Duration,
+    ) -> Self {
         let services = Box::new(SharedServices {
             auth,
             count: |_, _, _| {},
             resident_bytes: || None,
         });
         let settings = RespSettings {
-            timeout: Some(COMMAND_TIMEOUT),
+            timeout: Some(timeout),
             ..RespSettings::default()
         };
         let pool = SimulatedPool::new(&mut rng.fork("pool"));

@@ -41,7 +41,7 @@ mod script;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use serde::{Deserialize, Serialize};
 use sisyphus::{
@@ -81,10 +81,16 @@ const SYNCS_PER_STEP: u64 = 4;
 /// several times that.
 const HEALTHY_TIMEOUT_MS: u64 = 400;
 
-/// The heaviest load that is drawn for a healthy cluster: its clients, its slowest sync and its slowest link.
+/// The time that a Redis command has in a healthy cluster, in milliseconds.
+const REDIS_TIMEOUT_MS: u64 = 600;
+
+/// The heaviest load that is drawn for a healthy cluster: its clients, its slowest sync and link, and the stalls of its disks.
 const HEALTHY_CLIENTS: u64 = 8;
+const HEALTHY_REDIS_CLIENTS: u64 = 4;
 const HEALTHY_SYNC_US: u64 = 8_000;
 const HEALTHY_DELAY_US: u64 = 10_000;
+const HEALTHY_STALL_PPM: u32 = 20_000;
+const HEALTHY_STALL_US: u64 = 20_000;
 
 /// The version of the format. Plans of version 1 are converted, and others are rejected.
 pub const VERSION: u32 = 2;
@@ -303,12 +309,32 @@ impl Plan {
         self.limits.tick_ms * u64::from(self.limits.election_ticks)
     }
 
-    /// Returns the time within which a healthy cluster owes a response, in milliseconds. It grows with a load beyond that of seeds.
-    pub fn healthy_timeout_ms(&self) -> u64 {
+    /// Returns the factor by which the load exceeds the heaviest one of seeds, and at least 1.
+    pub fn load_factor(&self) -> u64 {
         let syncs = self.disk.sync_us_max.div_ceil(HEALTHY_SYNC_US);
         let links = self.link.delay_us_max.div_ceil(HEALTHY_DELAY_US);
         let queue = self.workload.clients.div_ceil(HEALTHY_CLIENTS);
-        (HEALTHY_TIMEOUT_MS * queue.max(1)).saturating_mul(syncs.max(links).max(1))
+        let redis = self.api.roles.iter().filter(|it| **it == ClientRole::Redis);
+        let redis_queue = (redis.count() as u64).div_ceil(HEALTHY_REDIS_CLIENTS);
+        queue.max(redis_queue).max(1) * syncs.max(links).max(1)
+    }
+
+    /// Returns the time within which a healthy cluster owes a response, in milliseconds.
+    pub fn healthy_timeout_ms(&self) -> u64 {
+        HEALTHY_TIMEOUT_MS * self.load_factor()
+    }
+
+    /// Returns the time that a Redis command has.
+    pub fn redis_timeout(&self) -> Duration {
+        Duration::from_millis(REDIS_TIMEOUT_MS * self.load_factor())
+    }
+
+    /// Returns true if the links do no more than delay frames, and the disks stall no more than in seeds, until a fault strikes.
+    pub fn has_healthy_hardware(&self) -> bool {
+        let (link, disk) = (self.link, self.disk);
+        link == LinkModel::reliable(link.delay_us_min, link.delay_us_max)
+            && disk.stall_ppm <= HEALTHY_STALL_PPM
+            && disk.stall_us_max <= HEALTHY_STALL_US
     }
 
     /// Returns the time that the faults which never end may add to a request, in milliseconds.

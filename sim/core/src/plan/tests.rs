@@ -242,11 +242,18 @@ fn without_a_script_clients_run_the_whole_workload() {
 #[test]
 fn only_a_load_beyond_that_of_seeds_extends_the_owed_timeout() {
     for seed in 0..200 {
-        assert_eq!(Plan::draw(seed).healthy_timeout_ms(), 400, "seed {seed}");
+        let plan = Plan::draw(seed);
+        assert_eq!(plan.healthy_timeout_ms(), 400, "seed {seed}");
+        assert!(plan.has_healthy_hardware(), "seed {seed}");
     }
     let mut plan = Plan::draw(1);
     plan.workload.clients = 40;
     assert_eq!(plan.healthy_timeout_ms(), 2_000);
     plan.disk.sync_us_max = 16_000;
     assert_eq!(plan.healthy_timeout_ms(), 4_000);
+    plan.api.roles = vec![ClientRole::Redis; 40];
+    assert_eq!(plan.healthy_timeout_ms(), 8_000);
+    assert_eq!(plan.redis_timeout().as_millis(), 12_000);
+    plan.link.loss_ppm = 1;
+    assert!(!plan.has_healthy_hardware());
 }

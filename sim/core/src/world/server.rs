@@ -336,8 +336,9 @@ impl Process {
         let world = &self.world;
         let node = self.node;
         let auth = self.authenticator(config, gateway).await;
+        let timeout = world.plan.redis_timeout();
         let redis = (world.plan.has_redis())
-            .then(|| RedisFrontEnd::new(gateway, auth.clone(), &self.clock, &self.rng));
+            .then(|| RedisFrontEnd::new(gateway, auth.clone(), &self.clock, &self.rng, timeout));
         let cluster = gateway.status().cluster;
         let frontend = Frontend::new(gateway.clone(), auth, cluster, node, &config.limits)
             .with_etcd_answers(world.plan.deployment == Deployment::EtcdFlags);

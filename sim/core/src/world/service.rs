@@ -80,7 +80,7 @@ impl World {
     pub(super) fn check_take_over(&self) -> OracleResult {
         let limits = &self.plan.limits;
         let ticks = u64::from(limits.heartbeat_ticks) + FIRST_ELECTION_TICKS;
-        let election_ms = ticks * limits.tick_ms + FIRST_ELECTION_MS;
+        let election_ms = ticks * limits.tick_ms + FIRST_ELECTION_MS * self.plan.load_factor();
         let late_ms = if self.plan.small_bounds || self.plan.buggify {
             TAKE_OVER_MS
         } else {
@@ -137,6 +137,7 @@ impl World {
             .iter()
             .map(|it| self.plan.faults.get(it.place));
         self.plan.cluster == 0
+            && self.plan.has_healthy_hardware()
             && !self.nemesis.is_healed()
             && struck.all(|it| it.is_some_and(|it| is_harmless(&it.what)))
     }

@@ -6,7 +6,8 @@ use super::Feature;
 use crate::{
     draw::log_uniform,
     plan::{
-        ApiWorkload, ClientRole, Fault, FaultKind, FaultTarget, Plan, Trigger, Until,
+        ApiWorkload, ClientRole, Fault, FaultKind, FaultTarget, HEALTHY_REDIS_CLIENTS, Plan,
+        Trigger, Until,
         file::{API_KEY_BYTES, REDIS_KEY_BYTES},
     },
 };
@@ -66,7 +67,7 @@ pub(super) fn add_redis_clients(plan: &mut Plan, rng: &mut Rng) {
     {
         return;
     }
-    let clients = rng.between(2, 4) as usize;
+    let clients = rng.between(2, HEALTHY_REDIS_CLIENTS) as usize;
     plan.api.roles.extend([ClientRole::Redis].repeat(clients));
     plan.workload.think_ms_max *= 2;
     plan.limits.key_bytes_max = plan.limits.key_bytes_max.max(REDIS_KEY_BYTES);

@@ -4,7 +4,10 @@ use sisyphus::{config::Limits, rng::Rng};
 
 use crate::{
     draw::log_uniform,
-    plan::{DiskModel, HEALTHY_CLIENTS, HEALTHY_DELAY_US, HEALTHY_SYNC_US, LinkModel, Workload},
+    plan::{
+        DiskModel, HEALTHY_CLIENTS, HEALTHY_DELAY_US, HEALTHY_STALL_PPM, HEALTHY_STALL_US,
+        HEALTHY_SYNC_US, LinkModel, Workload,
+    },
 };
 
 /// The approximate number of operations in a run. More would cost the linearizability checker more time and
@@ -38,8 +41,8 @@ pub(super) fn disk(rng: &mut Rng) -> DiskModel {
     DiskModel {
         sync_us_min: sync_us_max / *rng.pick(&[1, 2, 10]),
         sync_us_max,
-        stall_ppm: *rng.pick(&[0, 0, 1_000, 20_000]),
-        stall_us_max: log_uniform(rng, 1_000, 20_000),
+        stall_ppm: *rng.pick(&[0, 0, 1_000, HEALTHY_STALL_PPM]),
+        stall_us_max: log_uniform(rng, 1_000, HEALTHY_STALL_US),
     }
 }
 

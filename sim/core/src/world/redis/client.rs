@@ -17,7 +17,6 @@ use super::{
     session::{RedisReply, RedisSession},
 };
 use crate::{
-    api::COMMAND_TIMEOUT,
     draw::{Stream, draw},
     oracle::{OracleResult, Violation, exchange::RedisValue},
     trace::EventSource,
@@ -207,7 +206,8 @@ impl StringClient {
                 services.gateway.clone(),
             )
         });
-        match timeout(PATIENCE * COMMAND_TIMEOUT, result.ok_or(refused)?).await {
+        let patience = PATIENCE * self.world.plan.redis_timeout();
+        match timeout(patience, result.ok_or(refused)?).await {
             Ok(Ok(result)) => Ok(result),
             _ => Err(RedisReply::Error("UNKNOWN no reply".to_owned())),
         }
@@ -223,7 +223,7 @@ impl StringClient {
             json!({ "op": null, "operation": self.operation, "writes": false, "may_be_old": false, "text": request })
         });
         let node = self.node().await;
-        let owed = world.owe_service(COMMAND_TIMEOUT.as_millis() as u64);
+        let owed = world.owe_service(world.plan.redis_timeout().as_millis() as u64);
         let replies = self.connect_to(node, |mut session, _| async move {
             let mut replies = Vec::new();
             for part in commands.split(String::is_empty) {
@@ -265,7 +265,8 @@ impl StringClient {
         request: impl FnOnce(Gateway, RequestContext) -> F,
     ) -> Option<A> {
         let node = self.node().await;
-        self.world.ask_gateway(node, COMMAND_TIMEOUT, request).await
+        let timeout = self.world.plan.redis_timeout();
+        self.world.ask_gateway(node, timeout, request).await
     }
 
     /// Reads a key as an etcd client; `None` after an error.

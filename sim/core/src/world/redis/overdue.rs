@@ -14,10 +14,7 @@ use super::{
     errands::shown,
     session::RedisReply,
 };
-use crate::{
-    api::COMMAND_TIMEOUT,
-    oracle::{OracleResult, Violation},
-};
+use crate::oracle::{OracleResult, Violation};
 
 /// The lifetime of the keys, in milliseconds.
 const LIFETIME_MS: u64 = 80;
@@ -48,8 +45,9 @@ impl StringClient {
             start: Bytes::from(prefix.clone()),
             end: RangeEnd::Before(Bytes::from(prefix + "z")),
         });
+        let timeout = self.world.plan.redis_timeout();
         let asked = self.connect(|mut session, gateway| async move {
-            let context = gateway.context(COMMAND_TIMEOUT).for_caller(Caller::Cluster);
+            let context = gateway.context(timeout).for_caller(Caller::Cluster);
             let read = gateway.query_whole(query, Consistency::Linearizable, &context);
             let kvs = read.await.ok()?.page.kvs;
             let Expiry::At(last_ms) = Expiry::of(kvs.iter().map(|kv| kv.lease).max()?)? else {
