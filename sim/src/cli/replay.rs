@@ -132,40 +132,42 @@ mod tests {
 
     use super::*;
 
-    /// Replays a plan with three nodes and this fault. Returns the output, which must say that it has passed.
-    fn pass_with(fault: Value) -> String {
+    /// Replays a plan with three nodes and these faults. Returns the output, which must say that all have struck and it has passed.
+    fn pass_with(faults: &[Value]) -> String {
         let mut plans = (0..).map(Plan::draw);
-        let plan = plans.find(|it| it.nodes == 3 && it.faults.is_empty());
+        let plan = plans.find(|it| it.nodes == 3 && !it.late_founder && it.faults.is_empty());
         let plan = Plan {
-            faults: vec![serde_json::from_value(fault).unwrap()],
+            faults: serde_json::from_value(faults.into()).unwrap(),
             ..plan.unwrap()
         };
         let text = replay_cluster(&plan, false).text;
-        assert!(text.contains("passed in the cluster, 1 of 1"), "{text}");
+        let passed = format!("passed in the cluster, {0} of {0}", faults.len());
+        assert!(text.contains(&passed), "{text}");
         text
     }
 
     #[test]
     fn a_lasting_fault_of_a_majority_is_reported_as_ended() {
         for (nodes, is_ended) in [(&[1][..], false), (&[1, 2], true)] {
-            let text = pass_with(json!({
+            let text = pass_with(&[json!({
                 "when": { "kind": "settled" },
                 "what": { "kind": "crash", "who": { "nodes": nodes } },
                 "until": { "kind": "never" },
-            }));
+            })]);
             assert_eq!(text.contains("faults[0] did not last"), is_ended, "{text}");
         }
     }
 
     #[test]
     fn a_pass_without_a_majority_says_that_less_was_owed() {
-        for (nodes, is_lost) in [(&[1][..], false), (&[1, 2], true)] {
-            let text = pass_with(json!({
+        let wipe = |node: u64| {
+            json!({
                 "when": { "kind": "at", "ms": 1_000 },
-                "what": { "kind": "wipe", "who": { "nodes": nodes } },
+                "what": { "kind": "wipe", "who": { "nodes": [node] } },
                 "until": { "kind": "after", "ms": 300 },
-            }));
-            assert_eq!(text.contains(MAJORITY_LOST), is_lost, "{text}");
-        }
+            })
+        };
+        assert!(!pass_with(&[wipe(1)]).contains(MAJORITY_LOST));
+        assert!(pass_with(&[wipe(1), wipe(2)]).contains(MAJORITY_LOST));
     }
 }
