@@ -201,10 +201,14 @@ impl Directory {
         }
     }
 
-    /// Replaces the members that another node reported.
+    /// Replaces the members that another node reported. The rejections of strangers end with their list.
     pub fn set_learned(&self, members: Members) {
         if self.shared.view.borrow().learned != members {
-            self.shared.view.send_modify(|view| view.learned = members);
+            self.shared.view.send_modify(|view| {
+                let mut rejections = std::mem::take(&mut view.rejections);
+                rejections.retain(|by, _| !view.may_be_stranger(*by));
+                (view.rejections, view.learned) = (rejections, members);
+            });
         }
     }
 

@@ -156,6 +156,17 @@ impl ClusterView {
         self.member(id).is_none() && !self.agreed.was_removed(id)
     }
 
+    /// Returns true if whoever rejects this node as `id` may be a member of another cluster. One stranger of the same name at a
+    /// member's address suffices to supply the learned list, and so a whole majority. That list says nothing against this node:
+    /// it has not removed it, and a node whose own log has its directory has not lost its disk.
+    pub(super) fn may_be_stranger(&self, id: NodeId) -> bool {
+        let own_url = self.newest().get(id).and_then(|own| own.peer.as_ref());
+        let is_elsewhere = |learned: &Member| !own_url.is_some_and(|url| learned.listens_at(url));
+        self.is_published()
+            && self.learned.get(self.node).is_some()
+            && self.learned.get(id).is_some_and(is_elsewhere)
+    }
+
     /// Returns the reasons for which a majority of the other members permanently rejects this node. A member alone does
     /// not suffice: its address may have passed to someone else, whose reason is among them. If the others have been replaced since this node has
     /// received their list, a majority in a newer learned list counts.
@@ -167,7 +178,9 @@ impl ClusterView {
         if is_sole_voter && self.rejections.keys().all(is_listed) {
             return None;
         }
-        let rejects = |member: &&Member| self.rejections.contains_key(&member.id);
+        let rejects = |member: &&Member| {
+            self.rejections.contains_key(&member.id) && !self.may_be_stranger(member.id)
+        };
         let is_majority = |members: &Members| {
             let others = members.iter().filter(|member| member.id != self.node);
             let others: Vec<&Member> = others.collect();

@@ -93,7 +93,7 @@ impl Directory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Members, env::Clock};
+    use crate::{Member, Members, env::Clock};
 
     #[test]
     fn learners_alone_do_not_dismiss_the_sole_voter() {
@@ -121,6 +121,43 @@ mod tests {
         directory.set_learned(members(&[2, 9]));
         directory.rejected_by(NodeId(9), "gone");
         assert!(directory.dismissal().is_some(), "a later member agrees");
+    }
+
+    #[test]
+    fn the_list_of_a_stranger_does_not_supply_a_majority() {
+        let listed = |host: &str, ids: &[u64]| {
+            Members::founding(ids.iter().map(|id| Member {
+                peer: Some(format!("{host}{id}:1").parse().unwrap()),
+                data_dir_id: *id,
+                ..Member::new(NodeId(*id))
+            }))
+        };
+        let rejected = |data_dir_id, learned: Members| {
+            let view = ClusterView {
+                agreed: listed("own", &[1, 2, 3]),
+                learned: learned.clone(),
+                ..ClusterView::new(7, NodeId(1), data_dir_id)
+            };
+            let directory = Directory::new(view, Clock::system());
+            for member in learned.iter() {
+                directory.rejected_by(member.id, "gone");
+            }
+            directory
+        };
+        for ids in [&[1, 2, 3][..], &[1, 2, 3, 4, 5]] {
+            let directory = rejected(1, listed("other", ids));
+            assert_eq!(directory.dismissal(), None);
+            directory.set_learned(listed("own", &[1, 2, 3]));
+            assert!(!directory.is_rejected(), "a member has returned");
+        }
+        for (case, data_dir_id, learned) in [
+            ("restored in place", 1, listed("own", &[1, 2, 3])),
+            ("removed, and the others moved", 1, listed("other", &[2, 3])),
+            ("a lost disk", 9, listed("other", &[1, 2, 3])),
+        ] {
+            let dismissal = rejected(data_dir_id, learned).dismissal();
+            assert!(dismissal.is_some(), "{case}");
+        }
     }
 
     #[test]

@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use sisyphus::{
     cluster::Directory,
     config::{Advertise, Config, InitialMember},
+    env::Clock,
     lifecycle::AssembledNode,
     node::FailureCause,
     rng::Rng,
@@ -239,6 +240,7 @@ impl Outsiders {
         let Some(mut servers) = self.bootstrap_outside(&outsiders, index, &members, 0).await else {
             return;
         };
+        self.check_foreign_list(node, &servers);
         servers.remove(0).host.stop();
         outsiders.remove(node);
         is_apart.store(false, Ordering::Relaxed);
@@ -246,6 +248,32 @@ impl Outsiders {
             format!("another cluster calls {node}")
         });
         sleep(CALLING_TIME).await;
+    }
+
+    /// Checks that `node` would continue if a node of another cluster answered at the address of a member, with its list. The
+    /// node then calls all those `strangers`, here on a copy of its view.
+    fn check_foreign_list(&self, node: NodeId, strangers: &[AssembledNode]) {
+        let world = &self.world.get();
+        let Some(directory) = world.with_node(node, |state| state.directory.clone()) else {
+            return;
+        };
+        let view = directory.watch().borrow().clone();
+        let listed_dir = view.agreed.get(node).map(|own| own.data_dir_id);
+        if listed_dir != Some(view.data_dir_id) || directory.is_rejected() {
+            return;
+        }
+        let copy = Directory::new(view, Clock::system());
+        copy.set_learned(strangers[0].gateway.members());
+        for stranger in &strangers[1..] {
+            let to = stranger.host.id();
+            if let Err(refused) = open_stream(&copy, to, &stranger.directory) {
+                copy.record_rejection(to, refused);
+            }
+        }
+        if let Some(reason) = copy.dismissal() {
+            let what = format!("the list of one stranger stops {node}: {reason}");
+            world.report(Violation::new("IDEN", what));
+        }
     }
 
     /// Runs a cluster whose configuration lists the founders and more new nodes, which bootstrap it without them. The founders
