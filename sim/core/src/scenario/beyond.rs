@@ -9,6 +9,7 @@ use std::{
 };
 
 use sisyphus::{
+    cluster::AdminCommand,
     gateway::{
         Gateway, SHARD,
         health::{FindingKind, HealthReport, Severity},
@@ -75,6 +76,10 @@ impl Judge {
         let Some(node) = usurper.filter(is_only_fault) else {
             return Ok(());
         };
+        // It knows none of the others, so they have to call it.
+        if world.has_moved(node) {
+            self.tell_address(node).await?;
+        }
         let has_evidence = || {
             world
                 .drive(node)
@@ -87,6 +92,22 @@ impl Judge {
         world
             .await_owed(world.deadline(), complaint, has_evidence)
             .await
+    }
+
+    /// Runs `member update` with the present address of `node`, at another member.
+    async fn tell_address(&self, node: NodeId) -> OracleResult {
+        let world = &self.world;
+        let voters = world.agreed_roster().membership.voters;
+        let Some(other) = voters.into_iter().find(|it| *it != node) else {
+            return Ok(());
+        };
+        let update = |gateway: Gateway, context| {
+            let peer = world.listening_url(node);
+            let command = AdminCommand::Move { id: node, peer };
+            async move { Ok(gateway.admin(&command, &context).await?) }
+        };
+        let what = format!("the address of {node} is not updated");
+        self.owe(other, &what, update).await.map(drop)
     }
 
     /// Writes to all shards through `node`. If that fails, an operator follows its health report. Errors: it owes the write, or a

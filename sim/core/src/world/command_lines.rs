@@ -54,7 +54,7 @@ impl World {
     }
 
     /// Returns the URL at which the next process of `node` listens for peers.
-    pub(super) fn listening_url(&self, node: NodeId) -> Endpoint {
+    pub(crate) fn listening_url(&self, node: NodeId) -> Endpoint {
         let (machine, name) = self.with_node(node, |it| (it.machine, it.launch.name.clone()));
         let peer = self.addresses(machine, &name).peer;
         peer.parse().expect("a valid address")

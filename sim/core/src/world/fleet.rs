@@ -170,7 +170,7 @@ impl World {
     }
 
     /// Returns whether the machine of `node` has ever moved.
-    pub(super) fn has_moved(&self, node: NodeId) -> bool {
+    pub(crate) fn has_moved(&self, node: NodeId) -> bool {
         let machine = self.with_node(node, |state| state.machine);
         self.fleet.lock().moves.contains_key(&machine)
     }
