@@ -104,6 +104,9 @@ fn remarks(plan: &Plan, outcome: &RunOutcome) -> String {
         };
         text += &format!("faults[{place}] {remark}: {fault}\n");
     }
+    if !plan.has_healthy_hardware() {
+        text += "the plan's `link` or `disk` counts as a fault: no service was owed before the first one\n";
+    }
     for loss in [WRITES_LOST, MAJORITY_LOST] {
         if outcome.coverage.runs(loss) > 0 {
             text += &format!("{loss}: from then on it owed less, see {MANUAL}#losses\n");
