@@ -97,7 +97,9 @@ impl Dev {
                 has_fallback: true,
                 ..RespOptions::default()
             };
-            limit_unused_memory(&settings);
+            if servers.is_empty() {
+                limit_unused_memory(&settings);
+            }
             servers.push(Server::start_with(settings, Some(listeners), former).await?);
         }
         self.summary(&servers).iter().for_each(announce);
