@@ -361,7 +361,7 @@ async fn send_all(name: &str, shards: usize) {
     let to = cluster.address(leader).parse().unwrap();
     enable_users(to).await;
     let token = login(to, "root").await;
-    let first_term = term(&cluster).await;
+    let (first_term, first_transfers) = (term(&cluster).await, transfers(&cluster));
     for (protocol, rows) in [
         ("gRPC", grpc_rows()),
         ("JSON", json_rows()),
@@ -383,7 +383,8 @@ async fn send_all(name: &str, shards: usize) {
         }
     }
     let elections = term(&cluster).await - first_term;
-    assert!(elections <= transfers(&cluster), "a leader has timed out");
+    let planned = transfers(&cluster) - first_transfers;
+    assert!(elections <= planned, "a leader has timed out");
     cluster.assert_all_run();
 }
 
