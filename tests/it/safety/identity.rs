@@ -6,7 +6,10 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::Command,
+    time::Duration,
 };
+
+use sisyphus::env::task::sleep;
 
 use super::{Caller, b64, eventually, value_at};
 use crate::support::{Cluster, introduced};
@@ -96,6 +99,21 @@ async fn former_members_stop_for_good_when_they_reach_the_survivor() {
             assert!(cluster.log(at).contains("the cluster was replaced"));
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn another_cluster_at_the_address_of_one_member_stops_no_node() {
+    let mut cluster = filled("visited", 3, &[]).await;
+    (1..3).for_each(|at| cluster.kill(at));
+    let mut other = cluster.moved("visiting", &[0, 2]);
+    (0..3).for_each(|at| other.restart(at));
+    let is_rejected = async || cluster.log(0).contains("n3 rejects this node");
+    eventually("the node calls both strangers", is_rejected).await;
+    // A dismissed node would stop after one second.
+    sleep(Duration::from_secs(3)).await;
+    cluster.assert_all_run();
+    cluster.restart(2);
+    assert_eq!(value_at(&cluster, 0).await, b64("old"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
