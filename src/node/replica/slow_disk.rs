@@ -8,6 +8,9 @@
 //! * After a transfer, neither of the two nodes begins another one for a while. This pause doubles each time.
 //!   A write that hangs ends it.
 //! * A transfer that fails is repeated during the same write, to the next best voter.
+//!
+//! A new leader holds back many requests until it has applied the entries of earlier leaders. If its disk hangs meanwhile, in a
+//! flush, no write to the log shows that. So it also transfers its leadership when its state machine hangs.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +18,7 @@ use crate::{
     config::Limits,
     node::replica::{backoff::Backoff, group::RaftGroup},
     raft::{PeerStatus, ReplicaStatus},
-    types::NodeId,
+    types::{Index, NodeId},
 };
 
 /// A write stalls if it takes this number of election timeouts.
@@ -57,6 +60,8 @@ pub(crate) struct DiskWatch {
     /// The start of the current write, and the duration of the last one, in microseconds.
     began_us: u64,
     took_us: u64,
+    /// The applied index of a leader that has yet to apply its first entry, and the number of ticks for which it has not grown.
+    catch_up: Option<(Index, u32)>,
     /// The earliest time of the next warning.
     next_warning_us: u64,
 }
@@ -75,6 +80,7 @@ impl DiskWatch {
             pause: Backoff::default(),
             began_us: 0,
             took_us: 0,
+            catch_up: None,
             next_warning_us: 0,
         }
     }
@@ -102,8 +108,22 @@ impl DiskWatch {
 
     /// Returns true if the disk has been stalled for so long that callers should no longer wait for it.
     pub(crate) fn hangs(&self) -> bool {
-        let ticks = self.election_ticks.saturating_mul(HANG_TIMEOUTS);
-        self.is_writing && self.writing_ticks >= ticks
+        self.is_writing && self.writing_ticks >= self.hang_ticks()
+    }
+
+    fn hang_ticks(&self) -> u32 {
+        self.election_ticks.saturating_mul(HANG_TIMEOUTS)
+    }
+
+    /// Counts a tick with the `applied` index of a leader that catches up. Returns true each time that it has hung for long enough.
+    fn catch_up_hangs(&mut self, applied: Option<Index>) -> bool {
+        self.catch_up = match self.catch_up {
+            Some((before, ticks)) if applied == Some(before) => Some((before, ticks + 1)),
+            _ => applied.map(|index| (index, 0)),
+        };
+        let ticks_max = self.hang_ticks();
+        let hung = self.catch_up.take_if(|(_, ticks)| *ticks >= ticks_max);
+        hung.is_some()
     }
 
     /// Begins a pause, because leadership is transferred from or to this node.
@@ -171,6 +191,14 @@ impl DiskWatch {
             tracing::warn!("{shard}: {warning}");
         }
         let leads = brief.leader == Some(group.outbox.node);
+        let catches_up = leads && brief.applied < brief.commit && !group.has_applied_own_term();
+        if self.catch_up_hangs(catches_up.then_some(brief.applied))
+            && let Ok(to) = group.raft.transfer_leadership(None)
+        {
+            tracing::warn!(
+                "{shard}: the state machine has stalled since the election; transferring leadership to {to}"
+            );
+        }
         if !leads || !self.is_writing || group.raft.is_transferring_leadership() {
             return;
         }
@@ -246,6 +274,16 @@ mod tests {
         assert_eq!(disk.pause.ticks(first), 32 * first, "bounded");
         (0..200 * first).for_each(|_| disk.tick());
         assert_eq!(disk.pause.ticks(first), first);
+    }
+
+    #[test]
+    fn a_catch_up_hangs_only_without_progress() {
+        let mut disk = DiskWatch::new(6);
+        let hang = Index::from(6 * HANG_TIMEOUTS);
+        assert!(!(0..10 * hang).any(|tick| disk.catch_up_hangs(Some(tick / hang))));
+        assert!(!(0..10 * hang).any(|_| disk.catch_up_hangs(None)));
+        let transfers = (0..3 * hang).filter(|_| disk.catch_up_hangs(Some(7)));
+        assert_eq!(Vec::from_iter(transfers), [hang, 2 * hang + 1]);
     }
 
     #[test]

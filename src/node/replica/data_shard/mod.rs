@@ -152,11 +152,11 @@ impl DataDuties {
         self.balancing.count(group);
         let signs = self.system_signs(group);
         let gives_up = (self.system_watch).tick(signs, self.led_ticks, least_patience_ticks(group));
-        if !group.is_leader() || !self.sequencer.is_ordered() {
+        let Some(proposed) = self.sequencer.proposed() else {
             self.report = None;
             self.led_ticks = 0;
             return;
-        }
+        };
         self.led_ticks = self.led_ticks.saturating_add(1);
         if gives_up {
             rare::probe("a leader gave its shard up, for lack of the system group");
@@ -166,10 +166,6 @@ impl DataDuties {
             }
             return;
         }
-        let Some(proposed) = self.sequencer.proposed() else {
-            self.report = None;
-            return;
-        };
         self.report_progress(group);
         let place = self
             .system
@@ -225,14 +221,10 @@ impl DataDuties {
             u32::try_from(ticks).unwrap_or(u32::MAX)
         };
         let board = &self.system.board;
-        // A new leader proposes nothing before it has applied its log, so no write would show that its disk hangs.
-        let is_catching_up = group.is_leader()
-            && !group.has_applied_own_term()
-            && group.applied() < group.raft.commit();
         SystemSigns {
             leaderless_ticks: board.leaderless_since_us().map_or(0, ticks_since),
             is_unheard: group.findings.is_cut_off.load(Relaxed),
-            is_stalled: board.read().is_stalled || is_catching_up,
+            is_stalled: board.read().is_stalled,
             waited_ticks: self.sequencer.waits_since_us().map_or(0, ticks_since),
             lagged_ticks: self.sequencer.lags_since_us().map_or(0, ticks_since),
             has_timed_out: self.sequencer.take_timeout(),

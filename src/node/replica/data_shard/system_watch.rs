@@ -21,7 +21,7 @@ pub(super) struct SystemSigns {
     pub leaderless_ticks: u32,
     /// True if the leader has said that it does not hear this node.
     pub is_unheard: bool,
-    /// True if this node applies no entries, or leads the shard and has yet to apply those of earlier leaders.
+    /// True if this node applies no entries.
     pub is_stalled: bool,
     /// The number of ticks for which the present request for revisions has waited.
     pub waited_ticks: u32,
