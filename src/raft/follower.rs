@@ -26,7 +26,7 @@ pub(super) struct Follower {
     acked: Index,
     /// The highest commit index in a heartbeat.
     heard_commit: Index,
-    /// It has acknowledged all that it was sent, at some time since it last rejected an append.
+    /// It has acknowledged all that it was sent, at some time since it last rejected an append or was called.
     is_in_step: bool,
     /// The last index of an append whose acknowledgement waits until the entries are durable.
     pending_ack: Option<Index>,
@@ -82,6 +82,11 @@ impl Follower {
     /// Returns whether the leader seems to send entries without waiting for acknowledgements.
     pub fn is_streamed_to(&self) -> bool {
         self.is_in_step && self.leader_commit.max(self.heard_commit) <= self.verified
+    }
+
+    /// Records that the leader waits for an acknowledgement.
+    pub fn leave_stream(&mut self) {
+        self.is_in_step = false;
     }
 
     /// Returns whether it has voted in an election that has no result yet.

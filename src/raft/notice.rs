@@ -7,6 +7,7 @@
 //! | `Fetch`, `Entries` | a replica gets the log of one that does not manage to lead | `fetch.rs` |
 //! | `Busy` | a leader tells a slow follower from a broken link | `stall.rs` |
 //! | `Probe`, `Echo` | a leader learns that its links lose large packets | `link_check.rs` |
+//! | `Call` | a standby that is to vote writes its entries at once | `standby.rs` |
 //!
 //! [`Body`](super::Body) is released and cannot grow, so notices travel beside it. Release 0.4 drops them, and a replica that gets
 //! no answer waits as that release does. Only a replica with a roll call sends any.
@@ -63,6 +64,8 @@ pub enum NoticeBody {
     Probe,
     /// The answer, which is as large.
     Echo,
+    /// The leader waits for the acknowledgement of a standby, in order to promote it.
+    Call,
 }
 
 /// The state of a replica, as it tells others.
@@ -174,6 +177,7 @@ impl Raft {
             NoticeBody::Busy => self.excuse(from),
             NoticeBody::Probe => self.shared.notify(from, NoticeBody::Echo),
             NoticeBody::Echo => self.probe_answered(from),
+            NoticeBody::Call => self.answer_call(),
         }
     }
 

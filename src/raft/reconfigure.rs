@@ -20,6 +20,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use super::leader::Leader;
+use super::notice::NoticeBody;
 use super::progress::Progress;
 use super::role::Transition;
 use super::shared::SharedState;
@@ -115,6 +116,8 @@ impl Leader {
             let changes = shared.membership().promotion(id);
             // Refused while another change is in progress. A later round leads to the next attempt.
             let _ = self.reconfigure(shared, &changes, Bytes::new());
+        } else if let Some(id) = shared.called_standby {
+            shared.notify(id, NoticeBody::Call);
         }
     }
 

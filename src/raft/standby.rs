@@ -80,6 +80,13 @@ impl Raft {
         self.shared.called_standby = standby;
     }
 
+    /// Ends the deferral of the entries that this standby has received.
+    pub(super) fn answer_call(&mut self) {
+        if let Role::Follower(follower) = &mut self.role {
+            follower.leave_stream();
+        }
+    }
+
     /// Sends these standbys no entries and no commit index with the next output, unless they are called or have lost the stream.
     pub fn hold_standbys(&mut self, standbys: Vec<NodeId>) {
         self.shared.held_standbys = standbys;

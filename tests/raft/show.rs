@@ -36,6 +36,7 @@ fn describe_notice(body: &NoticeBody) -> String {
             format!("entries after {prev} [{}]", entries.join(" "))
         }
         NoticeBody::Busy => "busy".into(),
+        NoticeBody::Call => "call".into(),
         NoticeBody::Probe => "probe".into(),
         NoticeBody::Echo => "echo".into(),
     }

@@ -94,6 +94,7 @@ fn put_body(out: &mut Vec<u8>, body: &NoticeBody) {
             put_bytes(out, &append_out(*prev, entries, 0).encode_to_vec());
         }
         NoticeBody::Busy => out.push(4),
+        NoticeBody::Call => out.push(7),
         NoticeBody::Probe | NoticeBody::Echo => {
             out.push(if *body == NoticeBody::Probe { 5 } else { 6 });
             put_bytes(out, &[0; PADDING_BYTES]);
@@ -127,6 +128,7 @@ fn body(input: &mut Decoder, term: Term) -> Decoded<NoticeBody> {
         4 => NoticeBody::Busy,
         5 => input.bytes("padding").map(|_| NoticeBody::Probe)?,
         6 => input.bytes("padding").map(|_| NoticeBody::Echo)?,
+        7 => NoticeBody::Call,
         _ => return Err(input.error("a known kind of notice")),
     })
 }
@@ -230,6 +232,7 @@ mod tests {
             NoticeBody::Busy,
             NoticeBody::Probe,
             NoticeBody::Echo,
+            NoticeBody::Call,
         ]);
         bodies
     }
