@@ -116,7 +116,9 @@ impl Leader {
             let changes = shared.membership().promotion(id);
             // Refused while another change is in progress. A later round leads to the next attempt.
             let _ = self.reconfigure(shared, &changes, Bytes::new());
-        } else if let Some(id) = shared.called_standby {
+        } else if let Some(id) = shared.called_standby
+            && (self.peers.get(&id)).is_some_and(|peer| peer.matched() < shared.log.last().index)
+        {
             shared.notify(id, NoticeBody::Call);
         }
     }
