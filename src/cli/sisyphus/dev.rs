@@ -82,29 +82,32 @@ impl Dev {
         for node in 1..=self.nodes {
             let config = self.config(node);
             let listeners = Listeners::bind(&config).await.map_err(offset_remedy)?;
-            bound.push((config, listeners));
+            bound.push((self.settings(config), listeners));
         }
         self.check_size()?;
+        limit_unused_memory(&bound[0].0);
         let mut servers = Vec::new();
-        for (config, listeners) in bound {
-            let former = self.former_addresses(config.node.0);
-            let resp_port = RESP_PORT + self.port_offset + config.node.0 as u16 - 1;
-            let mut settings = Settings::from(config);
-            settings.startup.shards = Some(self.shards);
-            settings.resp = RespOptions {
-                listen: Some(format!("127.0.0.1:{resp_port}")),
-                allow_flush: self.resp_allow_flush,
-                has_fallback: true,
-                ..RespOptions::default()
-            };
-            if servers.is_empty() {
-                limit_unused_memory(&settings);
-            }
+        for (node, (settings, listeners)) in (1..).zip(bound) {
+            let former = self.former_addresses(node);
             servers.push(Server::start_with(settings, Some(listeners), former).await?);
         }
         self.summary(&servers).iter().for_each(announce);
         announce("ready; try `sicli put hello world` and `sicli get hello`; stop with Ctrl-C");
         Ok(servers)
+    }
+
+    /// Adds the shards and the Redis port to the configuration of a node.
+    fn settings(&self, config: Config) -> Settings {
+        let resp_port = RESP_PORT + self.port_offset + config.node.0 as u16 - 1;
+        let mut settings = Settings::from(config);
+        settings.startup.shards = Some(self.shards);
+        settings.resp = RespOptions {
+            listen: Some(format!("127.0.0.1:{resp_port}")),
+            allow_flush: self.resp_allow_flush,
+            has_fallback: true,
+            ..RespOptions::default()
+        };
+        settings
     }
 
     /// Returns the lines with the addresses of the nodes, in columns.
