@@ -77,7 +77,7 @@ impl Judge {
             return Ok(());
         };
         // It knows none of the others, so they have to call it.
-        if world.has_moved(node) {
+        if world.has_moved(node) && !world.is_called_by_all(node) {
             self.tell_address(node).await?;
         }
         let has_evidence = || {
@@ -94,7 +94,7 @@ impl Judge {
             .await
     }
 
-    /// Runs `member update` with the present address of `node`, at another member.
+    /// Runs `member update` with the present address of `node`, at another voter: `node` leads alone, and would accept it too.
     async fn tell_address(&self, node: NodeId) -> OracleResult {
         let world = &self.world;
         let voters = world.agreed_roster().membership.voters;

@@ -46,6 +46,14 @@ impl World {
         (self.peer_url(to)).is_some_and(|url| sender.connects_to(to, &url))
     }
 
+    /// Returns true if all other running nodes have it.
+    pub(crate) fn is_called_by_all(&self, to: NodeId) -> bool {
+        let others = self.servers().filter(|it| it.id() != to);
+        let mut directories =
+            others.filter_map(|it| self.with_node(it.id(), |state| state.directory.clone()));
+        directories.all(|it| self.is_called(&it, to))
+    }
+
     /// Returns true if the streams of processes that have ended stay open, which delays their successors.
     fn do_streams_linger(&self) -> bool {
         let may_linger = self.plan.buggify && self.plan.deployment == Deployment::Listed;
