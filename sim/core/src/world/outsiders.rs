@@ -257,11 +257,10 @@ impl Outsiders {
         let Some(directory) = world.with_node(node, |state| state.directory.clone()) else {
             return;
         };
-        let view = directory.watch().borrow().clone();
-        let listed_dir = view.agreed.get(node).map(|own| own.data_dir_id);
-        if listed_dir != Some(view.data_dir_id) || directory.is_rejected() {
+        if !directory.stated_ids(node).is_published || directory.is_rejected() {
             return;
         }
+        let view = directory.watch().borrow().clone();
         let copy = Directory::new(view, Clock::system());
         copy.set_learned(strangers[0].gateway.members());
         for stranger in &strangers[1..] {
