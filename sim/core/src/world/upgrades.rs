@@ -44,10 +44,10 @@ impl MemberOperator {
             format!("{node} gets version {}", world.installed_version(node))
         });
         world.restart_after(node, || {});
-        let is_unusable = || world.with_node(node, |state| state.unusable);
-        world
-            .until(|| world.server(node).is_some_and(|it| it.has_caught_up()) || is_unusable())
-            .await;
+        let has_caught_up = |node| world.server(node).is_some_and(|it| it.has_caught_up());
+        let is_done = |node| has_caught_up(node) || world.with_node(node, |state| state.unusable);
+        // A machine that loses its data returns as another member.
+        world.until(|| is_done(world.occupant(machine))).await;
     }
 
     /// Checks that the cluster reaches the version that all its members support. One that does not run counts with its last
