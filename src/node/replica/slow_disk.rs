@@ -148,17 +148,15 @@ impl DiskWatch {
     }
 
     /// Returns the voter to which leadership should be transferred, while a write is in progress. `ahead` are the
-    /// voters that have durably written entries of the batch.
+    /// active voters that have durably written entries of the batch. One that was among them earlier may no longer be able to lead.
     fn successor(&mut self, ahead: impl Iterator<Item = NodeId>) -> Option<NodeId> {
-        for voter in ahead {
-            let ticks = self.queued_ticks.saturating_add(self.writing_ticks);
-            self.others.entry(voter).or_insert(ticks);
-        }
+        let elapsed = self.queued_ticks.saturating_add(self.writing_ticks);
+        let timed = ahead.map(|voter| (*self.others.entry(voter).or_insert(elapsed), voter));
+        let (ticks, voter) = timed.min()?;
         let stalls = self.writing_ticks >= self.election_ticks.saturating_mul(STALL_TIMEOUTS);
-        let (voter, ticks) = self.others.iter().min_by_key(|(_, ticks)| **ticks)?;
         let is_faster = ticks.saturating_mul(FASTER) <= self.writing_ticks;
         let is_permitted = self.pause_left == 0 || self.has_tried || self.hangs();
-        (stalls && is_faster && is_permitted).then_some(*voter)
+        (stalls && is_faster && is_permitted).then_some(voter)
     }
 
     /// Returns a warning if the election timeout is extended considerably, at most once a minute.
@@ -256,6 +254,15 @@ mod tests {
         assert_eq!(write(&mut disk, 60, Some(1)), None, "it began earlier");
         disk.tick();
         assert_eq!(write(&mut disk, 100, Some(1)), Some(12));
+    }
+
+    #[test]
+    fn the_fastest_disk_is_passed_over_once_its_node_has_stopped_voting() {
+        let mut disk = DiskWatch::new(6);
+        disk.write_began(0);
+        assert_eq!(disk.successor([NodeId(1), OTHER].into_iter()), None);
+        (0..12).for_each(|_| disk.tick());
+        assert_eq!(disk.successor([OTHER].into_iter()), Some(OTHER));
     }
 
     #[test]
