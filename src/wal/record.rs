@@ -30,8 +30,7 @@ use std::fmt;
 
 use bytes::Bytes;
 
-use super::segment::GROWTH_BYTES_MAX;
-use crate::{codec, types::ShardId};
+use crate::{codec, env::PAGE_BYTES, types::ShardId};
 
 #[cfg(test)]
 mod tests;
@@ -239,10 +238,8 @@ pub(super) fn put_record(
 ) {
     let length: usize = parts.iter().map(|part| part.len()).sum();
     assert!(length <= PAYLOAD_BYTES_MAX, "a record of {length} bytes");
-    if length > GROWTH_BYTES_MAX as usize {
-        // Without room for the zeros behind the batch, adding them would copy it.
-        out.reserve(length + 2 * GROWTH_BYTES_MAX as usize);
-    }
+    // Without room for the zeros behind a large batch, adding them would copy it.
+    out.reserve(RECORD_HEAD_BYTES + length + PAGE_BYTES as usize);
     let start = out.len();
     out.extend_from_slice(&(length as u32).to_le_bytes());
     out.extend_from_slice(&[0; 4]);

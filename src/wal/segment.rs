@@ -3,10 +3,11 @@
 //! A sync of bytes in allocated blocks below the end of the file writes only these bytes. If the file grows,
 //! the sync must also write the new length and the new blocks, and costs half as much again. So a batch that
 //! is to be synced and exceeds the file adds many blocks at once, filled with zeros, for the following
-//! batches. A recycled file has its blocks already.
+//! batches. For large batches the zeros cost more than they save, since all is written twice. A recycled
+//! file has its blocks already.
 //!
-//! A write to part of a page that is not in memory makes the operating system read the page first. So the
-//! first write into a page with old content fills the page to its end.
+//! A write to part of a page that is not in memory needs a read of the page first. So the first write into
+//! a page fills it to its end.
 
 use std::{io::ErrorKind, sync::Arc};
 
@@ -14,7 +15,10 @@ use super::record::{HEADER_BYTES, SegmentHeader};
 use crate::env::{DiskError, DiskResult, File, PAGE_BYTES};
 
 /// The largest preallocation beyond what a batch needs.
-pub(super) const GROWTH_BYTES_MAX: u64 = 1 << 20;
+const GROWTH_BYTES_MAX: u64 = 1 << 20;
+
+/// A batch preallocates only if the zeros have room for so many of its size.
+const PREALLOCATED_BATCHES_MIN: u64 = 32;
 
 /// Returns the step in which a file grows that is to have `segment_bytes`.
 pub(super) fn growth(segment_bytes: u64) -> u64 {
@@ -29,7 +33,7 @@ pub(super) struct ActiveSegment {
     pub previous_end: u64,
     /// The offset of the next write.
     pub end: u64,
-    /// The offset up to which no old content is left.
+    /// The end of the last page that a batch has reached, or of its part in the file.
     filled: u64,
     /// The offset up to which the file has blocks.
     allocated: u64,
@@ -108,10 +112,12 @@ impl ActiveSegment {
     /// Adds the zeros that are to be written after a batch, and returns the offset of their end.
     fn pad(&self, batch: &mut Vec<u8>, to_sync: bool) -> u64 {
         let end = self.end + batch.len() as u64;
+        let is_small = batch.len() as u64 * PREALLOCATED_BATCHES_MIN <= self.growth;
         let padded = match end {
             _ if end <= self.filled => end,
             _ if end <= self.allocated => end.next_multiple_of(PAGE_BYTES).min(self.allocated),
-            _ if to_sync => end.next_multiple_of(self.growth),
+            _ if to_sync && is_small => end.next_multiple_of(self.growth),
+            _ if to_sync => end.next_multiple_of(PAGE_BYTES),
             _ => end,
         };
         batch.resize((padded - self.end) as usize, 0);
@@ -119,7 +125,7 @@ impl ActiveSegment {
     }
 
     /// Returns whether the batch failed with its zeros and may fit without them. In that case the following
-    /// batches are written without zeros too, up to where these would have ended.
+    /// batches do not preallocate, up to where the zeros would have ended.
     fn lacks_room_for_zeros(&self, result: &DiskResult<()>, end: u64, length: usize) -> bool {
         // A sync is never repeated: the first one may have dropped earlier writes.
         let is_full =
@@ -130,7 +136,9 @@ impl ActiveSegment {
     fn wrote(&mut self, result: DiskResult<()>, length: usize, end: u64) -> DiskResult<()> {
         result?;
         self.end += length as u64;
-        self.filled = self.filled.max(end);
+        self.filled = self
+            .filled
+            .max(end.min(self.end.next_multiple_of(PAGE_BYTES)));
         self.allocated = self.allocated.max(end);
         Ok(())
     }

@@ -11,7 +11,7 @@ use super::{
     damage::{SECTOR, put},
     *,
 };
-use crate::env::task::yield_now;
+use crate::env::{PAGE_BYTES, task::yield_now};
 
 /// A segment length of several pages.
 const PAGES: usize = 16 << 10;
@@ -106,7 +106,7 @@ fn few_files_are_kept_for_reuse_and_none_exceeds_a_segment() {
 }
 
 #[test]
-fn a_file_is_preallocated_only_if_batches_are_synced() {
+fn a_file_is_preallocated_only_for_small_batches_that_are_synced() {
     block_on(async {
         let disk = MemDisk::new();
         let opened = Wal::open(Arc::new(disk.clone()), "a/log", 1 << 20).await;
@@ -114,8 +114,8 @@ fn a_file_is_preallocated_only_if_batches_are_synced() {
         let step = growth(1 << 20) as usize;
         assert_eq!(disk.contents(&path(1)).len(), step);
         batch(&mut wal, &[&"x".repeat(step)]).await.unwrap();
-        assert_eq!(disk.contents(&path(1)).len(), 2 * step);
-        batch(&mut wal, &["x"]).await.unwrap();
+        assert_eq!(disk.contents(&path(1)).len(), step + PAGE_BYTES as usize);
+        batch(&mut wal, &[&"x".repeat(4_000)]).await.unwrap();
         assert_eq!(disk.contents(&path(1)).len(), 2 * step);
         wal.append(1, SHARD, &["x".repeat(step).as_bytes()]);
         wal.write().await.unwrap();
