@@ -163,7 +163,7 @@ pub trait File: Send + Sync + 'static {
     /// Writes in place. The file grows if the bytes reach beyond its end.
     async fn write_at(&self, offset: u64, bytes: &[u8]) -> DiskResult<()>;
     /// Does the same as [`Self::write_at`] followed by [`Self::sync`]. The bytes stay as they are, but may be lent to another
-    /// thread meanwhile.
+    /// thread meanwhile. Nobody else may write to the file while this value has it open, because it may keep the last page.
     #[doc(hidden)]
     async fn write_synced(&self, offset: u64, bytes: &mut Vec<u8>) -> DiskResult<()> {
         self.write_at(offset, bytes).await?;

@@ -37,6 +37,7 @@ mod net;
 mod on_drop;
 mod os_bad_sectors;
 mod os_descriptor;
+mod os_direct;
 mod os_disk;
 mod os_file;
 mod os_lock;

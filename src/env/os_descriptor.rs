@@ -28,7 +28,7 @@ use std::{
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
-use super::{platform, threads::is_serving};
+use super::{os_direct::DirectWriter, platform, threads::is_serving};
 
 /// Maximum number of waiting prefetches. Further ones are dropped.
 const PREFETCHES_MAX: usize = 4_096;
@@ -51,6 +51,8 @@ pub(super) struct Descriptor {
     /// `None` only while it is dropped.
     file: Option<fs::File>,
     id: FileId,
+    /// It may have a descriptor of its own.
+    pub direct: DirectWriter,
     /// True if the file system has no device to wait for.
     pub is_in_memory: bool,
 }
@@ -70,6 +72,7 @@ impl Descriptor {
         let descriptor = Descriptor {
             id: (metadata.dev(), metadata.ino()),
             is_in_memory: platform::is_in_memory(&file),
+            direct: DirectWriter::default(),
             file: Some(file),
         };
         descriptor.await_cancelled();
@@ -124,8 +127,8 @@ impl Drop for Descriptor {
         if is_serving()
             && let Ok(runtime) = Handle::try_current()
         {
-            let file = self.file.take();
-            runtime.spawn_blocking(move || drop(file));
+            let files = (self.file.take(), mem::take(&mut self.direct));
+            runtime.spawn_blocking(move || drop(files));
         }
     }
 }

@@ -130,6 +130,7 @@ impl TimedFile {
     /// that is open twice, and after a write that failed half-way.
     fn write_at_end(&self, bytes: &[u8]) -> io::Result<u64> {
         let offset = self.length()?;
+        self.file.direct.forget_page();
         self.file.write_all_at(bytes, offset)?;
         Ok(offset)
     }
@@ -159,12 +160,18 @@ impl TimedFile {
     }
 
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.file.direct.forget_page();
         aligned_pieces(offset, bytes).try_for_each(|(at, piece)| self.file.write_all_at(piece, at))
     }
 
-    /// Syncs the data and length.
-    fn sync(&self) -> io::Result<()> {
-        let begin = Instant::now();
+    /// Writes bytes that are about to be synced, past the page cache if possible.
+    fn write_direct(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let written = self.file.direct.write(&self.file, offset, bytes);
+        written.unwrap_or_else(|| self.write(offset, bytes))
+    }
+
+    /// Syncs the data and length. The time counts from `begin`, because a direct write waits for the device itself.
+    fn sync(&self, begin: Instant) -> io::Result<()> {
         let synced = platform::sync(&self.file);
         let took_us = begin.elapsed().as_micros() as u64;
         self.sync_us.store(took_us, Ordering::Relaxed);
@@ -219,9 +226,10 @@ impl File for OsFile {
 
     async fn write_synced(&self, offset: u64, bytes: &mut Vec<u8>) -> DiskResult<()> {
         let synced = self.lend("write", bytes, move |file, bytes| {
-            file.write(offset, &bytes)?;
+            let begin = Instant::now();
+            file.write_direct(offset, &bytes)?;
             drop(bytes);
-            Ok(file.sync())
+            Ok(file.sync(begin))
         });
         self.named("sync", synced.await?)
     }
@@ -235,14 +243,16 @@ impl File for OsFile {
         if !self.file.is_fast() || !has_other_threads() {
             return None;
         }
-        let written = self.named("write", self.file.write(offset, bytes));
-        Some(written.and_then(|()| self.named("sync", self.file.sync())))
+        let begin = Instant::now();
+        let written = self.named("write", self.file.write_direct(offset, bytes));
+        Some(written.and_then(|()| self.named("sync", self.file.sync(begin))))
     }
 
     async fn truncate(&self, length: u64) -> DiskResult<()> {
         let file = self.file.clone();
         let truncate = move || {
             file.file.await_cancelled();
+            file.file.direct.forget_page();
             file.file.set_len(length)
         };
         blocking("truncate", &self.path, truncate).await
@@ -250,7 +260,7 @@ impl File for OsFile {
 
     async fn sync(&self) -> DiskResult<()> {
         let file = self.file.clone();
-        blocking("sync", &self.path, move || file.sync()).await
+        blocking("sync", &self.path, move || file.sync(Instant::now())).await
     }
 
     async fn length(&self) -> DiskResult<u64> {

@@ -6,7 +6,7 @@ use std::{
     fs::File,
     io::{self, IoSliceMut},
     num::NonZero,
-    os::{linux::net::SocketAddrExt, unix::net::SocketAddr},
+    os::{fd::AsRawFd, linux::net::SocketAddrExt, unix::net::SocketAddr},
 };
 
 use rustix::{
@@ -51,6 +51,15 @@ pub fn read_cached(file: &File, buffer: &mut [u8], offset: u64) -> Option<usize>
         Err(Errno::AGAIN) => Some(0),
         Err(_) => None,
     }
+}
+
+/// Opens a file once more, for reads and writes past the page cache. It may have lost its name. `None` if that is not possible.
+pub fn open_direct(file: &File) -> Option<File> {
+    let flags = fs::OFlags::RDWR | fs::OFlags::DIRECT | fs::OFlags::CLOEXEC;
+    let path = format!("/proc/self/fd/{}", file.as_raw_fd());
+    fs::open(path, flags, fs::Mode::empty())
+        .ok()
+        .map(File::from)
 }
 
 /// Keeps reads from storing the time of access, for which even a cached one can wait. Only the file's owner may do that.

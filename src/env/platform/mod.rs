@@ -5,6 +5,7 @@
 //! | [`sync`] | `fdatasync` | `F_FULLFSYNC` on macOS, whose `fsync` leaves data in the drive's cache; else `fsync` |
 //! | [`prefetch`] | `posix_fadvise` | nothing |
 //! | [`read_cached`] | `preadv2` that does not wait | nothing: a server reads on blocking threads |
+//! | [`open_direct`] | `O_DIRECT`, through `/proc` | nothing: all writes pass the page cache |
 //! | [`omit_access_times`] | `O_NOATIME` | nothing |
 //! | [`is_in_memory`] | `fstatfs` | false |
 //! | [`lower_thread_priority`] | `setpriority` | nothing: there it would apply to the whole process |

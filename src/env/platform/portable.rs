@@ -37,6 +37,11 @@ pub fn read_cached(_: &File, _buffer: &mut [u8], _offset: u64) -> Option<usize> 
     None
 }
 
+/// Returns `None`: POSIX has no direct I/O.
+pub fn open_direct(_: &File) -> Option<File> {
+    None
+}
+
 /// Does nothing: only the options of a mount decide that.
 pub fn omit_access_times(_: &File) {}
 
