@@ -216,7 +216,7 @@ pub(crate) fn decode_record(key: Bytes, found: VersionedValue) -> Result<KeyValu
 }
 
 /// Does the same for this part of a stored value. With its head alone the user's value is empty.
-pub(super) fn decode_part(
+pub(crate) fn decode_part(
     key: Bytes,
     found: VersionedValue,
     part: ValuePart,

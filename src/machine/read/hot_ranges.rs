@@ -2,9 +2,10 @@
 //!
 //! A list of such keys seeks past their old versions, in every memtable and table. So a page that has passed more old
 //! versions than it has keys stays in memory. A later read that begins within it costs only the changes since.
+//! One at an earlier revision looks up the keys that have changed since, each of which ends at the first memtable or table that has it.
 
 use std::{
-    collections::VecDeque,
+    collections::{BTreeSet, VecDeque},
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -15,10 +16,11 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::{
-    KeyRange, KeyValue, Page, Query, RangeEnd,
+    KeyRange, KeyValue, MachineError, Page, Query, RangeEnd,
     env::rare,
     kv::{
         cursor::{Change, TxnOverlay, within},
+        keyspace::Keyspace,
         mvcc,
         scan_turns::Slices,
     },
@@ -93,18 +95,7 @@ impl HotRanges {
         recent: &RecentEvents,
         slices: &mut Slices<'_>,
     ) -> Option<HotRange> {
-        let bounds = within(keys)?;
-        let is_wanted = |range: &HotRange| {
-            let has_part = range.part == part || range.part == ValuePart::Whole;
-            let is_long = || {
-                range
-                    .kvs
-                    .range::<Bytes, _>(bounds)
-                    .nth(keys_min() - 1)
-                    .is_some()
-            };
-            has_part && range.at <= at && range.keys.contains(&keys.start) && is_long()
-        };
+        let is_wanted = |range: &HotRange| range.at <= at && range.begins_list(keys, part);
         self.ranges.lock().iter().rposition(is_wanted)?;
         slices.next().await;
         let mut ranges = self.ranges.lock();
@@ -127,6 +118,50 @@ impl HotRanges {
         rare::probe("a list was read from a hot range");
         self.push(&mut ranges, range.clone());
         Some(range)
+    }
+
+    /// Does the same from a later range, which stays as it is. `None` if more keys have changed since than the list has, or than its
+    /// `limit`, unless that is 0. The result is right only if the revision is still readable afterwards.
+    pub async fn rewind(
+        &self,
+        db: Keyspace<'_>,
+        (keys, limit): (&KeyRange, u64),
+        (at, part): (Revision, ValuePart),
+        recent: &RecentEvents,
+        slices: &mut Slices<'_>,
+    ) -> Result<Option<HotRange>, MachineError> {
+        let is_wanted = |range: &&HotRange| range.at > at && range.begins_list(keys, part);
+        if self.ranges.lock().iter().rfind(is_wanted).is_none() {
+            return Ok(None);
+        }
+        slices.next().await;
+        let later = self.ranges.lock().iter().rfind(is_wanted).cloned();
+        let with_changes = later.and_then(|range| {
+            let changes = recent.read(&range.keys, at + 1, range.at, usize::MAX)?;
+            let changed = BTreeSet::from_iter(changes.events.into_iter().map(|event| event.key));
+            let is_beyond_limit = (1..changed.len() as u64).contains(&limit);
+            (changed.len() <= range.kvs.len() && !is_beyond_limit).then_some((range, changed))
+        });
+        let Some((mut range, changed)) = with_changes else {
+            return Ok(None);
+        };
+        for key in changed {
+            range.remove(&key);
+            let found = db.get(&key, at, part).await?;
+            let bytes = found.as_ref().map_or(0, |found| found.value.len());
+            if let Some(found) = found {
+                range.insert(mvcc::detach(mvcc::decode_part(key, found, part)?));
+            }
+            if !self.admits(range.bytes) {
+                return Ok(None);
+            }
+            if slices.ends_with(bytes) {
+                slices.next().await;
+            }
+        }
+        slices.hold(range.bytes);
+        rare::probe("a list of the past was read from a later hot range");
+        Ok(Some(HotRange { at, part, ..range }))
     }
 
     /// Returns the range that the first page of `keys` covers, if it is worth keeping after so many `hidden` versions. A page
@@ -189,6 +224,13 @@ impl HotRanges {
 }
 
 impl HotRange {
+    /// Returns true if a long list of `keys` begins here, and finds this part of their values.
+    fn begins_list(&self, keys: &KeyRange, part: ValuePart) -> bool {
+        let has_part = self.part == part || self.part == ValuePart::Whole;
+        let last_needed = |bounds| self.kvs.range::<Bytes, _>(bounds).nth(keys_min() - 1);
+        has_part && self.keys.contains(&keys.start) && within(keys).and_then(last_needed).is_some()
+    }
+
     /// Adds a key that is not there.
     fn insert(&mut self, mut kv: KeyValue) {
         kv.key = Bytes::copy_from_slice(&kv.key);

@@ -58,12 +58,11 @@ impl Reader {
         let known = has_events.then(|| summaries.get(&query.keys, [at, resolved], &self.recent));
         let mut known = known.flatten();
         let is_present = query.revision == 0;
-        let replicas = match db {
-            Keyspace::Shards(shards) if is_range && shards.has_remote() => {
-                (self.cluster_version() >= since::REMOTE_SUMMARIES).then_some(shards)
-            }
+        let remote = match db {
+            Keyspace::Shards(shards) if is_range && shards.has_remote() => Some(shards),
             _ => None,
         };
+        let replicas = remote.filter(|_| self.cluster_version() >= since::REMOTE_SUMMARIES);
         // A list of the whole range gains nothing from a summary.
         let is_partial = is_present && (query.count_only || query.limit > 0);
         if let Some(replicas) =
@@ -88,10 +87,17 @@ impl Reader {
         let part = mvcc::part(!query.keys_only && !query.count_only);
         let hot_ranges = (has_events && may_be_long(query) && self.recent.reaches(&keys, at))
             .then_some(&self.caches.hot);
-        let cached = match hot_ranges {
+        let mut cached = match hot_ranges {
             Some(hot) => hot.get(&keys, at, part, &self.recent, &mut slices).await,
             None => None,
         };
+        // On another node, each lookup would be a round trip.
+        if let Some(hot) =
+            hot_ranges.filter(|_| cached.is_none() && !is_present && remote.is_none())
+        {
+            let list = (&keys, query.limit);
+            cached = Box::pin(hot.rewind(db, list, (at, part), &self.recent, &mut slices)).await?;
+        }
         let (mut cursor, first, mut page) = loop {
             let mut cursor = match &cached {
                 Some(hot) => Cursor::through(db, hot, &keys, at, part),

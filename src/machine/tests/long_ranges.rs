@@ -277,7 +277,7 @@ fn lists_of_overwritten_keys_agree_with_the_store_and_then_read_no_block() {
 }
 
 #[test]
-fn a_list_of_the_past_does_not_displace_that_of_the_present() {
+fn a_list_of_the_past_reads_only_the_keys_that_have_changed_and_displaces_nothing() {
     block_on(async {
         let mut machine = LargeMachine::new().await;
         for _ in 0..10 {
@@ -302,8 +302,14 @@ fn a_list_of_the_past_does_not_displace_that_of_the_present() {
         let past = reader.revision();
         machine.put(0..300).await;
         machine.put(0..300).await;
-        assert!(list(0).await > 0);
-        assert!(list(past).await > 0);
+        let recent = reader.revision();
+        machine.put(7..8).await;
+        machine.delete(KeyRange::single(key(8))).await;
+        machine.flush().await;
+        assert!(list(0).await > 10);
+        assert!(list(past).await > 10);
+        let blocks = list(recent).await;
+        assert!((1..=4).contains(&blocks), "{blocks}");
         assert_eq!(list(0).await, 0);
     });
 }

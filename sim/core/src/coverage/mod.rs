@@ -82,6 +82,7 @@ pub const PROBES: &[&str] = &[
     "a compaction left a value in its file",
     "a sparse value file was chosen to be emptied",
     "a list was read from a hot range",
+    "a list of the past was read from a later hot range",
     "previous values divided a page of events",
     "a watch read its events from the store",
     "the count of a range followed from an earlier one",
