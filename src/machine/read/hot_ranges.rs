@@ -137,8 +137,12 @@ impl HotRanges {
         slices.next().await;
         let later = self.ranges.lock().iter().rfind(is_wanted).cloned();
         let with_changes = later.and_then(|range| {
-            let changes = recent.read(&range.keys, at + 1, range.at, usize::MAX)?;
-            let changed = BTreeSet::from_iter(changes.events.into_iter().map(|event| event.key));
+            let mut changed = BTreeSet::new();
+            recent.visit(&range.keys, at + 1, range.at, |event| {
+                if !changed.contains(&event.key) {
+                    changed.insert(event.key.clone());
+                }
+            })?;
             let is_beyond_limit = (1..changed.len() as u64).contains(&limit);
             (changed.len() <= range.kvs.len() && !is_beyond_limit).then_some((range, changed))
         });

@@ -126,18 +126,18 @@ impl RangeSummaries {
         let from = at.min(summary.at) + 1;
         let through = at.max(summary.at);
         let mut change = 0;
-        for event in recent.read(keys, from, through, usize::MAX)?.events {
+        recent.visit(keys, from, through, |event| {
             if event.kv.is_some() && !event.is_creation() {
-                continue;
+                return;
             }
             // Backwards in time, a deletion brings a key.
             if event.is_creation() == (summary.at < at) {
                 change += 1;
-                summary.first = summary.first.into_iter().chain([event.key]).min();
+                summary.first = summary.first.iter().chain([&event.key]).min().cloned();
             } else {
                 change -= 1;
             }
-        }
+        })?;
         rare::probe("the count of a range followed from an earlier one");
         let count = summary.count.checked_add_signed(change)?;
         Some(RangeSummary {

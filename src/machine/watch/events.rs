@@ -10,7 +10,7 @@
 use std::{cmp::Ordering, collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
-use parking_lot::RwLock;
+use parking_lot::{RwLock, RwLockReadGuard};
 
 use super::{
     dispatcher::Dispatcher,
@@ -263,11 +263,7 @@ impl RecentEvents {
         through: Revision,
         bytes_max: usize,
     ) -> Option<EventPage> {
-        let is_complete = (self.coverage.read()).is_complete(keys, from.saturating_sub(1));
-        let recent = self.recent.read();
-        if from <= recent.after || !is_complete {
-            return None;
-        }
+        let recent = self.complete_from(keys, from)?;
         let (mut events, mut bytes) = (Vec::new(), 0);
         for changes in recent.between(from - 1, through) {
             if !events.is_empty() && bytes >= bytes_max {
@@ -282,6 +278,35 @@ impl RecentEvents {
                 .sum::<usize>();
         }
         Some(EventPage { events, through })
+    }
+
+    /// Shows all those events to `visit` instead, without a copy. Within a revision they are ordered by key.
+    pub fn visit(
+        &self,
+        keys: &KeyRange,
+        from: Revision,
+        through: Revision,
+        mut visit: impl FnMut(&ChangeEvent),
+    ) -> Option<()> {
+        for changes in self.complete_from(keys, from)?.between(from - 1, through) {
+            let events = part_within(&changes.events, keys, |(_, event)| &event.key);
+            events.iter().for_each(|(_, event)| visit(event));
+        }
+        Some(())
+    }
+
+    /// Returns the memory, if it has all changes of a range from a revision on.
+    fn complete_from(
+        &self,
+        keys: &KeyRange,
+        from: Revision,
+    ) -> Option<RwLockReadGuard<'_, Recent>> {
+        let is_complete = (self.coverage.read()).is_complete(keys, from.saturating_sub(1));
+        let recent = self.recent.read();
+        if from <= recent.after || !is_complete {
+            return None;
+        }
+        Some(recent)
     }
 }
 
