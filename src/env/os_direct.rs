@@ -39,12 +39,12 @@ pub(super) struct DirectWriter {
     /// True once the file system has refused a write, as one with larger sectors does.
     is_refused: AtomicBool,
     /// The page in which the last write has ended.
-    last_page: Mutex<Option<Page>>,
+    last_page: Mutex<Option<FilePage>>,
 }
 
 /// The contents of a page of the file.
 #[derive(Debug)]
-struct Page {
+struct FilePage {
     offset: u64,
     bytes: Vec<u8>,
 }
@@ -91,8 +91,8 @@ fn write_pages(
     file: &fs::File,
     offset: u64,
     bytes: &[u8],
-    known: Option<&Page>,
-) -> io::Result<Page> {
+    known: Option<&FilePage>,
+) -> io::Result<FilePage> {
     let end = offset.saturating_add(bytes.len() as u64);
     let around = |at: u64| match (at % PAGE_BYTES, known) {
         (0, _) => Ok((Vec::new(), 0)),
@@ -112,7 +112,7 @@ fn write_pages(
         at += piece.len() as u64;
         left -= piece.len();
     }
-    Ok(Page {
+    Ok(FilePage {
         offset: at - PAGE_BYTES,
         bytes: buffer.memory[buffer.memory.len() - PAGE..].to_vec(),
     })
