@@ -1,6 +1,6 @@
 //! Direct I/O for the synced writes of a log.
 //!
-//! A log is read only after a start, and its pages must reach the device at once. So the page cache only adds work: it allocates
+//! A log is read only for a start or a repair, and its pages must reach the device at once. So the page cache only adds work: it allocates
 //! the pages, marks them, and searches for them again at the sync. A direct write of 100 KiB takes half the CPU time.
 //!
 //! It covers whole pages, from memory that is aligned to a page. So the last page is kept, and written again with the next batch,
@@ -13,6 +13,7 @@
 )]
 
 use std::{
+    borrow::Cow,
     fs,
     io::{self, ErrorKind},
     os::unix::fs::FileExt,
@@ -40,18 +41,21 @@ pub(super) struct DirectWriter {
     is_refused: AtomicBool,
     /// The page in which the last write has ended.
     last_page: Mutex<Option<FilePage>>,
+    /// The memory of the last write. The writes come from changing threads, each of which would otherwise touch fresh pages.
+    buffer: Mutex<AlignedBuffer>,
 }
 
 /// The contents of a page of the file.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct FilePage {
     offset: u64,
     bytes: Vec<u8>,
 }
 
 /// Memory whose contents begin at a multiple of the page size.
+#[derive(Debug, Default)]
 struct AlignedBuffer {
-    /// It never exceeds its capacity, and so never moves.
+    /// It is replaced instead of exceeding its capacity, and so never moves.
     memory: Vec<u8>,
     start: usize,
 }
@@ -65,7 +69,10 @@ impl DirectWriter {
         let file = self.file.get_or_init(|| platform::open_direct(file));
         let file = file.as_ref()?;
         let known = self.last_page.lock().take();
-        match write_pages(file, offset, bytes, known.as_ref()) {
+        let mut buffer = std::mem::take(&mut *self.buffer.lock());
+        let written = write_pages(file, offset, bytes, known.as_ref(), &mut buffer);
+        *self.buffer.lock() = buffer;
+        match written {
             Ok(last) => {
                 *self.last_page.lock() = Some(last);
                 Some(Ok(()))
@@ -92,20 +99,16 @@ fn write_pages(
     offset: u64,
     bytes: &[u8],
     known: Option<&FilePage>,
+    buffer: &mut AlignedBuffer,
 ) -> io::Result<FilePage> {
     let end = offset.saturating_add(bytes.len() as u64);
-    let around = |at: u64| match (at % PAGE_BYTES, known) {
-        (0, _) => Ok((Vec::new(), 0)),
-        (within, Some(page)) if page.offset == at - within => {
-            Ok((page.bytes.clone(), within as usize))
-        }
-        (within, _) => read_page(file, at - within).map(|page| (page, within as usize)),
-    };
-    let ((first, before), (last, after)) = (around(offset)?, around(end)?);
-    let mut parts = [&first[..before], bytes, &last[after..]];
+    let first = page_around(file, offset, known, buffer)?;
+    let last = page_around(file, end, first.as_deref().or(known), buffer)?;
+    let before = first.as_ref().map(|page| page.split_at(offset).0);
+    let after = last.as_ref().map(|page| page.split_at(end).1);
+    let mut parts = [before, Some(bytes), after].map(Option::unwrap_or_default);
     let mut left: usize = parts.iter().map(|part| part.len()).sum();
-    let mut buffer = AlignedBuffer::with_capacity(left.min(PIECE_BYTES));
-    let mut at = offset - before as u64;
+    let mut at = offset - offset % PAGE_BYTES;
     while left > 0 {
         let piece = buffer.fill_from(&mut parts, left.min(PIECE_BYTES));
         file.write_all_at(piece, at)?;
@@ -118,13 +121,32 @@ fn write_pages(
     })
 }
 
-/// Reads a page. Errors: `UnexpectedEof` if the file ends before it does.
-fn read_page(file: &fs::File, offset: u64) -> io::Result<Vec<u8>> {
-    let mut buffer = AlignedBuffer::with_capacity(PAGE);
+/// Returns the page that an offset divides, if any. Errors: `UnexpectedEof` if the file ends before that page does.
+fn page_around<'a>(
+    file: &fs::File,
+    at: u64,
+    known: Option<&'a FilePage>,
+    buffer: &mut AlignedBuffer,
+) -> io::Result<Option<Cow<'a, FilePage>>> {
+    let offset = at - at % PAGE_BYTES;
+    if offset == at {
+        return Ok(None);
+    }
+    if let Some(page) = known.filter(|page| page.offset == offset) {
+        return Ok(Some(Cow::Borrowed(page)));
+    }
     let page = buffer.fill_from(&mut [&[0; PAGE]], PAGE);
-    match file.read_at(page, offset)? {
-        PAGE => Ok(page.to_vec()),
-        _ => Err(ErrorKind::UnexpectedEof.into()),
+    if file.read_at(page, offset)? < PAGE {
+        return Err(ErrorKind::UnexpectedEof.into());
+    }
+    let bytes = page.to_vec();
+    Ok(Some(Cow::Owned(FilePage { offset, bytes })))
+}
+
+impl FilePage {
+    /// Returns the bytes before an offset of the file, and those from it on.
+    fn split_at(&self, at: u64) -> (&[u8], &[u8]) {
+        self.bytes.split_at((at - self.offset) as usize)
     }
 }
 
@@ -139,6 +161,9 @@ impl AlignedBuffer {
 
     /// Replaces the contents by the next `length` bytes of `parts`, and returns them.
     fn fill_from(&mut self, parts: &mut [&[u8]], length: usize) -> &mut [u8] {
+        if self.memory.capacity() < self.start + length {
+            *self = AlignedBuffer::with_capacity(length.next_power_of_two());
+        }
         self.memory.truncate(self.start);
         for part in parts {
             let room = self.start + length - self.memory.len();
@@ -201,9 +226,15 @@ mod tests {
         let scratch = tempfile::tempdir().unwrap();
         let path = scratch.path().join("log");
         let unreadable = fs::File::create(&path).unwrap();
-        let first = write_pages(&unreadable, 0, &[1; 2 * PAGE], None).unwrap();
-        let second = write_pages(&unreadable, PAGE_BYTES + 10, &[2; 20], Some(&first)).unwrap();
-        write_pages(&unreadable, PAGE_BYTES + 30, &[3; PAGE - 30], Some(&second)).unwrap();
+        let (mut last, mut buffer) = (None, AlignedBuffer::default());
+        for (offset, bytes) in [
+            (0, &[1; 2 * PAGE][..]),
+            (PAGE_BYTES + 10, &[2; 20]),
+            (PAGE_BYTES + 30, &[3; PAGE - 30]),
+        ] {
+            let written = write_pages(&unreadable, offset, bytes, last.as_ref(), &mut buffer);
+            last = Some(written.unwrap());
+        }
         let expected = [&[1; PAGE + 10][..], &[2; 20], &[3; PAGE - 30]].concat();
         assert!(fs::read(&path).unwrap() == expected);
     }
