@@ -124,10 +124,10 @@ impl BlockIndex {
             return Ok(low);
         }
         let mut high = low + self.heads[low..].partition_point(|head| *head == wanted);
-        // A cursor mostly moves a short way, so its search gallops.
+        // A cursor mostly moves a short way, or to one of the newest versions of a key. So its search gallops.
         let mut stride = high - low;
-        if let Some(current) = current.filter(|it| (low..high).contains(it)) {
-            (low, stride) = (current, 1);
+        if let Some(current) = current.filter(|it| *it < high) {
+            (low, stride) = (low.max(current), 1);
         }
         while low < high {
             let middle = low + stride.min((high - low) / 2);
