@@ -2,10 +2,11 @@
 //!
 //! A list of such keys seeks past their old versions, in every memtable and table. So a page that has passed more old
 //! versions than it has keys stays in memory. A later read that begins within it costs only the changes since.
-//! One at an earlier revision looks up the keys that have changed since, each of which ends at the first memtable or table that has it.
+//! One at an earlier revision takes the keys that have changed since from earlier events, and looks up those that have none in memory.
 
 use std::{
     collections::{BTreeSet, VecDeque},
+    ops::ControlFlow,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering},
@@ -26,7 +27,7 @@ use crate::{
     },
     lsm::ValuePart,
     types::{Revision, key_after},
-    watch::events::RecentEvents,
+    watch::events::{ChangeEvent, RecentEvents},
 };
 
 /// The number of ranges that are kept.
@@ -60,6 +61,17 @@ pub(crate) struct HotRange {
     bytes: usize,
 }
 
+/// A list that may be read from a hot range.
+pub(super) struct LongList<'a> {
+    pub keys: &'a KeyRange,
+    /// The most keys that it returns; 0 for all.
+    pub limit: u64,
+    pub at: Revision,
+    pub part: ValuePart,
+    /// The store for lookups at its revision; `None` if a later range is of no use.
+    pub past: Option<Keyspace<'a>>,
+}
+
 impl HotRanges {
     /// Creates an empty cache of this size.
     pub fn new(bytes_max: usize) -> Self {
@@ -83,89 +95,92 @@ impl HotRanges {
         self.bytes_max.load(Ordering::Relaxed)
     }
 
-    /// Returns a range with which a long list begins, as it is at a revision. `None` if there is no earlier one, or the
-    /// changes since are not in memory or larger than the range.
+    /// Returns a range with which a long list begins, as it is at the list's revision. `None` if there is none, or the changes in
+    /// between are too many or not in memory. The result is right only if the revision is still readable afterwards.
     ///
     /// Takes the turn of the scan first: a range that changes while it is read is copied, so only few may hold one.
-    pub async fn get(
+    pub(super) async fn get(
         &self,
-        keys: &KeyRange,
-        at: Revision,
-        part: ValuePart,
+        list: LongList<'_>,
         recent: &RecentEvents,
         slices: &mut Slices<'_>,
-    ) -> Option<HotRange> {
-        let is_wanted = |range: &HotRange| range.at <= at && range.begins_list(keys, part);
-        self.ranges.lock().iter().rposition(is_wanted)?;
+    ) -> Result<Option<HotRange>, MachineError> {
+        if list.source_in(&self.ranges.lock()).is_none() {
+            return Ok(None);
+        }
         slices.next().await;
-        let mut ranges = self.ranges.lock();
-        let place = ranges.iter().rposition(is_wanted)?;
+        let range = match (self.follow_or_copy(&list, recent), list.past) {
+            (Some(later), Some(db)) if later.at > list.at => {
+                Box::pin(self.rewind(later, db, &list, recent, slices)).await?
+            }
+            (range, _) => range,
+        };
+        Ok(range.inspect(|range| slices.hold(range.bytes)))
+    }
+
+    /// Returns the range for a list. An earlier one is brought to the list's revision, and a later one stays as it is.
+    fn follow_or_copy(&self, list: &LongList<'_>, recent: &RecentEvents) -> Option<HotRange> {
+        let (mut ranges, at) = (self.ranges.lock(), list.at);
+        let place = list.source_in(&ranges)?;
+        if ranges[place].at > at {
+            return Some(ranges[place].clone());
+        }
         let mut range = ranges.remove(place)?;
         let changes = recent.read(&range.keys, range.at + 1, at, range.bytes);
         for event in changes.filter(|page| page.through == at)?.events {
-            range.remove(&event.key);
-            if let Some(mut kv) = event.kv {
-                // The value of an event shares the memory of a whole message.
-                kv.value = match range.part {
-                    ValuePart::Whole => Bytes::copy_from_slice(&kv.value),
-                    ValuePart::Head => Bytes::new(),
-                };
-                range.insert(kv);
-            }
+            range.follow(&event);
         }
         range.at = at;
-        slices.hold(range.bytes);
         rare::probe("a list was read from a hot range");
         self.push(&mut ranges, range.clone());
         Some(range)
     }
 
-    /// Does the same from a later range, which stays as it is. `None` if more keys have changed since than the list has, or than its
-    /// `limit`, unless that is 0. The result is right only if the revision is still readable afterwards.
-    pub async fn rewind(
+    /// Undoes the changes of a range since the revision of a list. `None` if more keys have changed than the list has.
+    async fn rewind(
         &self,
+        mut range: HotRange,
         db: Keyspace<'_>,
-        (keys, limit): (&KeyRange, u64),
-        (at, part): (Revision, ValuePart),
+        &LongList {
+            limit, at, part, ..
+        }: &LongList<'_>,
         recent: &RecentEvents,
         slices: &mut Slices<'_>,
     ) -> Result<Option<HotRange>, MachineError> {
-        let is_wanted = |range: &&HotRange| range.at > at && range.begins_list(keys, part);
-        if self.ranges.lock().iter().rfind(is_wanted).is_none() {
+        let (keys, mut changed) = (range.keys.clone(), BTreeSet::new());
+        let is_complete = recent.visit(&keys, at + 1, range.at, |event| {
+            if !changed.contains(&event.key) {
+                changed.insert(event.key.clone());
+            }
+        });
+        let is_beyond_limit = (1..changed.len() as u64).contains(&limit);
+        if is_complete.is_none() || changed.len() > range.kvs.len() || is_beyond_limit {
             return Ok(None);
         }
-        slices.next().await;
-        let later = self.ranges.lock().iter().rfind(is_wanted).cloned();
-        let with_changes = later.and_then(|range| {
-            let mut changed = BTreeSet::new();
-            recent.visit(&range.keys, at + 1, range.at, |event| {
-                if !changed.contains(&event.key) {
-                    changed.insert(event.key.clone());
-                }
-            })?;
-            let is_beyond_limit = (1..changed.len() as u64).contains(&limit);
-            (changed.len() <= range.kvs.len() && !is_beyond_limit).then_some((range, changed))
-        });
-        let Some((mut range, changed)) = with_changes else {
-            return Ok(None);
-        };
-        for key in changed {
-            range.remove(&key);
-            let found = db.get(&key, at, part).await?;
-            let bytes = found.as_ref().map_or(0, |found| found.value.len());
-            if let Some(found) = found {
-                range.insert(mvcc::detach(mvcc::decode_part(key, found, part)?));
+        (range.at, range.part) = (at, part);
+        recent.visit_back(&keys, at, |event| {
+            if changed.remove(&event.key) {
+                range.follow(event);
             }
+            match changed.is_empty() || !self.admits(range.bytes) {
+                true => ControlFlow::Break(()),
+                false => ControlFlow::Continue(()),
+            }
+        });
+        for key in changed {
             if !self.admits(range.bytes) {
                 return Ok(None);
             }
+            let found = db.get(&key, at, part).await?;
+            let bytes = found.as_ref().map_or(0, |found| found.value.len());
+            let kv = found.map(|found| mvcc::decode_part(key.clone(), found, part));
+            range.set(&key, kv.transpose()?.map(mvcc::detach));
             if slices.ends_with(bytes) {
                 slices.next().await;
             }
         }
-        slices.hold(range.bytes);
         rare::probe("a list of the past was read from a later hot range");
-        Ok(Some(HotRange { at, part, ..range }))
+        Ok(Some(range).filter(|range| self.admits(range.bytes)))
     }
 
     /// Returns the range that the first page of `keys` covers, if it is worth keeping after so many `hidden` versions. A page
@@ -199,7 +214,7 @@ impl HotRanges {
             bytes: 0,
         };
         for kv in &page.kvs {
-            range.insert(mvcc::detach(kv.clone()));
+            range.set(&kv.key, Some(mvcc::detach(kv.clone())));
         }
         Some(range)
     }
@@ -235,25 +250,51 @@ impl HotRange {
         has_part && self.keys.contains(&keys.start) && within(keys).and_then(last_needed).is_some()
     }
 
-    /// Adds a key that is not there.
-    fn insert(&mut self, mut kv: KeyValue) {
-        kv.key = Bytes::copy_from_slice(&kv.key);
-        self.bytes += memory(&kv);
-        let key = kv.key.clone();
-        let change = Change {
-            operation: 0,
-            to: Some(kv),
-            lease_before: 0,
-        };
-        Arc::make_mut(&mut self.kvs).insert(key, change);
+    /// Gives a key the state that it has after an event.
+    fn follow(&mut self, event: &ChangeEvent) {
+        let kv = event.kv.as_ref().map(|kv| KeyValue {
+            // The value of an event shares the memory of a whole message.
+            value: match self.part {
+                ValuePart::Whole => Bytes::copy_from_slice(&kv.value),
+                ValuePart::Head => Bytes::new(),
+            },
+            ..kv.clone()
+        });
+        self.set(&event.key, kv);
     }
 
-    fn remove(&mut self, key: &Bytes) {
-        let removed = Arc::make_mut(&mut self.kvs).remove(key);
-        self.bytes -= removed
-            .and_then(|change| change.to)
-            .as_ref()
-            .map_or(0, memory);
+    /// Adds, replaces or removes a key.
+    fn set(&mut self, key: &Bytes, kv: Option<KeyValue>) {
+        let kvs = Arc::make_mut(&mut self.kvs);
+        self.bytes += kv.as_ref().map_or(0, memory);
+        let former = match (kv, kvs.get_mut(key).and_then(|it| it.to.as_mut())) {
+            (None, _) => kvs.remove(key).and_then(|change| change.to),
+            (Some(kv), Some(present)) => {
+                let key = present.key.clone();
+                Some(std::mem::replace(present, KeyValue { key, ..kv }))
+            }
+            (Some(mut kv), None) => {
+                kv.key = Bytes::copy_from_slice(key);
+                let key = kv.key.clone();
+                let change = Change {
+                    operation: 0,
+                    to: Some(kv),
+                    lease_before: 0,
+                };
+                kvs.insert(key, change);
+                None
+            }
+        };
+        self.bytes -= former.as_ref().map_or(0, memory);
+    }
+}
+
+impl LongList<'_> {
+    /// Returns the place of the range that this list is read from: an earlier one if possible.
+    fn source_in(&self, ranges: &VecDeque<HotRange>) -> Option<usize> {
+        let begins = |range: &HotRange| range.begins_list(self.keys, self.part);
+        let earlier = (ranges.iter()).rposition(|range| range.at <= self.at && begins(range));
+        earlier.or_else(|| self.past.and_then(|_| ranges.iter().rposition(begins)))
     }
 }
 

@@ -1,7 +1,7 @@
 //! The page of a reader's query, with the help of what earlier ones have found.
 
 use super::{
-    hot_ranges::{HotRange, may_be_long},
+    hot_ranges::{HotRange, LongList, may_be_long},
     range_summaries::{PartialSummary, RangeSummaries, RangeSummary},
 };
 use crate::{
@@ -87,17 +87,18 @@ impl Reader {
         let part = mvcc::part(!query.keys_only && !query.count_only);
         let hot_ranges = (has_events && may_be_long(query) && self.recent.reaches(&keys, at))
             .then_some(&self.caches.hot);
-        let mut cached = match hot_ranges {
-            Some(hot) => hot.get(&keys, at, part, &self.recent, &mut slices).await,
+        let list = LongList {
+            keys: &keys,
+            limit: query.limit,
+            at,
+            part,
+            // On another node, each lookup would be a round trip.
+            past: (!is_present && remote.is_none()).then_some(db),
+        };
+        let cached = match hot_ranges {
+            Some(hot) => hot.get(list, &self.recent, &mut slices).await?,
             None => None,
         };
-        // On another node, each lookup would be a round trip.
-        if let Some(hot) =
-            hot_ranges.filter(|_| cached.is_none() && !is_present && remote.is_none())
-        {
-            let list = (&keys, query.limit);
-            cached = Box::pin(hot.rewind(db, list, (at, part), &self.recent, &mut slices)).await?;
-        }
         let (mut cursor, first, mut page) = loop {
             let mut cursor = match &cached {
                 Some(hot) => Cursor::through(db, hot, &keys, at, part),

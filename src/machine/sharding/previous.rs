@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::{SlotMap, remote::PreviousValue};
 use crate::{
     ChangeEvent, MachineError, Reader, env::rare, lsm::ValuePart, since, types::ShardId,
-    watch::events::RevisionEvents,
+    watch::revision_events::RevisionEvents,
 };
 
 /// The most events whose previous versions are fetched ahead, and the size of those in bytes.

@@ -23,8 +23,8 @@ use rb_interval_map::{Interval, IntervalMap};
 
 use super::{
     ahead::RevisionsAhead,
-    events::RevisionEvents,
     filter::{EventFilter, FilterCoverage, FilterSpan, spans_max},
+    revision_events::RevisionEvents,
 };
 use crate::{
     KeyRange, RangeEnd, SlotMap,

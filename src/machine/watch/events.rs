@@ -7,7 +7,7 @@
 //! An event in memory shares the buffer of its entry, which may also hold a branch that did not run, or neighbouring entries. So a
 //! revision counts as at least the entries since the revision before.
 
-use std::{cmp::Ordering, collections::VecDeque, sync::Arc};
+use std::{collections::VecDeque, ops::ControlFlow, sync::Arc};
 
 use bytes::Bytes;
 use parking_lot::{RwLock, RwLockReadGuard};
@@ -15,14 +15,12 @@ use parking_lot::{RwLock, RwLockReadGuard};
 use super::{
     dispatcher::Dispatcher,
     filter::{EventFilter, FilterCoverage},
+    revision_events::RevisionEvents,
 };
 use crate::{
     COMMAND_BYTES_MAX, KeyRange, KeyValue,
     env::rare,
-    kv::{
-        cursor::{Change, TxnOverlay},
-        page::answer_bytes,
-    },
+    kv::{cursor::TxnOverlay, page::answer_bytes},
     types::Revision,
 };
 
@@ -70,17 +68,6 @@ struct Recent {
     bytes_max: usize,
     /// All changes after this revision are there.
     after: Revision,
-}
-
-/// The changes of one revision.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RevisionEvents {
-    pub(crate) revision: Revision,
-    /// The changes by key, each with the number of its operation.
-    pub(crate) events: Arc<[(u32, ChangeEvent)]>,
-    /// Their size, and the memory that they may keep alive, in bytes.
-    bytes: usize,
-    held_bytes: usize,
 }
 
 impl RecentEvents {
@@ -289,10 +276,27 @@ impl RecentEvents {
         mut visit: impl FnMut(&ChangeEvent),
     ) -> Option<()> {
         for changes in self.complete_from(keys, from)?.between(from - 1, through) {
-            let events = part_within(&changes.events, keys, |(_, event)| &event.key);
-            events.iter().for_each(|(_, event)| visit(event));
+            (changes.within(keys).iter()).for_each(|(_, event)| visit(event));
         }
         Some(())
+    }
+
+    /// Shows the events of a range from revision `through` backwards, until `visit` has enough or one may be missing.
+    pub fn visit_back(
+        &self,
+        keys: &KeyRange,
+        through: Revision,
+        mut visit: impl FnMut(&ChangeEvent) -> ControlFlow<()>,
+    ) {
+        let oldest = self.recent.read().after;
+        if !self.coverage.read().is_complete(keys, oldest) {
+            return;
+        }
+        let recent = self.recent.read();
+        let end = (recent.revisions).partition_point(|it| it.revision <= through);
+        let revisions = recent.revisions.range(..end).rev();
+        let mut events = revisions.flat_map(|changes| changes.within(keys));
+        let _ = events.try_for_each(|(_, event)| visit(event));
     }
 
     /// Returns the memory, if it has all changes of a range from a revision on.
@@ -339,88 +343,6 @@ impl Recent {
         self.after = oldest.revision;
         Some(oldest)
     }
-}
-
-impl RevisionEvents {
-    fn new(changes: &TxnOverlay, revision: Revision) -> Self {
-        let event = |(key, change): (&Bytes, &Change)| {
-            let (key, kv) = (key.clone(), change.to.clone());
-            (change.operation, ChangeEvent { revision, key, kv })
-        };
-        RevisionEvents::of(revision, changes.iter().map(event).collect())
-    }
-
-    /// Takes changes that are ordered by key.
-    pub(crate) fn of(revision: Revision, events: Arc<[(u32, ChangeEvent)]>) -> Self {
-        let bytes = events.iter().map(|(_, event)| event.bytes()).sum();
-        RevisionEvents {
-            revision,
-            events,
-            bytes,
-            held_bytes: bytes,
-        }
-    }
-
-    /// Counts the changes as at least so much memory.
-    fn holding(self, bytes: usize) -> Self {
-        let held_bytes = self.bytes.max(bytes);
-        RevisionEvents { held_bytes, ..self }
-    }
-
-    /// Returns the changes that a filter accepts; `None` if there are none.
-    fn passing(&self, filter: &EventFilter) -> Option<Self> {
-        let passing = || self.events.iter().filter(|(_, it)| filter.accepts(&it.key));
-        match passing().count() {
-            0 => None,
-            count if count == self.events.len() => Some(self.clone()),
-            _ => Some(RevisionEvents::of(
-                self.revision,
-                passing().cloned().collect(),
-            )),
-        }
-    }
-
-    /// Joins the changes of several shards at one revision.
-    fn join(parts: &[RevisionEvents]) -> Self {
-        if let [only] = parts {
-            return only.clone();
-        }
-        let mut events = Vec::from_iter(parts.iter().flat_map(|part| part.events.iter().cloned()));
-        events.sort_by(|(_, a), (_, b)| a.key.cmp(&b.key));
-        let held_bytes = parts.iter().map(|part| part.held_bytes).sum();
-        RevisionEvents::of(parts[0].revision, events.into()).holding(held_bytes)
-    }
-
-    /// Appends the events of a range, in the order of their operations.
-    fn select(&self, keys: &KeyRange, out: &mut Vec<ChangeEvent>) {
-        match part_within(&self.events, keys, |(_, event)| &event.key) {
-            [] => {}
-            [(_, event)] => out.push(event.clone()),
-            several => {
-                let mut order: Vec<_> = several.iter().collect();
-                order.sort_by_key(|(operation, _)| *operation);
-                out.extend(order.into_iter().map(|(_, event)| event.clone()));
-            }
-        }
-    }
-}
-
-/// Returns the items whose keys lie in a range. The keys of all items must ascend.
-pub(super) fn part_within<'a, 'k, T>(
-    items: &'a [T],
-    keys: &KeyRange,
-    key: impl Fn(&'a T) -> &'k Bytes,
-) -> &'a [T] {
-    let bisect = |items: &'a [T], is_before: &dyn Fn(&Bytes) -> bool| {
-        items.binary_search_by(|item| match is_before(key(item)) {
-            true => Ordering::Less,
-            false => Ordering::Greater,
-        })
-    };
-    let (Ok(first) | Err(first)) = bisect(items, &|key| *key < keys.start);
-    let rest = &items[first..];
-    let (Ok(count) | Err(count)) = bisect(rest, &|key| keys.contains(key));
-    &rest[..count]
 }
 
 impl ChangeEvent {

@@ -18,5 +18,6 @@ pub(crate) mod events;
 pub(crate) mod filter;
 pub(crate) mod page;
 mod reads;
+pub(crate) mod revision_events;
 mod segments;
 pub(crate) mod watch_set;

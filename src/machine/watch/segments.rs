@@ -14,7 +14,7 @@ use std::{
 
 use bytes::Bytes;
 
-use super::events::part_within;
+use super::revision_events::part_within;
 use crate::{ChangePlace, KeyRange, env::rare, sharding::SomeShards};
 
 /// The most changes in a segment.

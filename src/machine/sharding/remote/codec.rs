@@ -20,7 +20,7 @@ use crate::{
     raft::Membership,
     sharding::command::{flag, shard},
     types::{LogPosition, NodeId},
-    watch::{events::RevisionEvents, filter::EventFilter},
+    watch::{filter::EventFilter, revision_events::RevisionEvents},
 };
 
 impl ShardCall {

@@ -7,7 +7,7 @@ use crate::{
     lsm::{Seq, ValuePart},
     raft::Membership,
     types::{Index, LogPosition, NodeId, Revision, ShardId, Term},
-    watch::{events::RevisionEvents, filter::EventFilter},
+    watch::{filter::EventFilter, revision_events::RevisionEvents},
 };
 
 /// A stored key with the number and the value of a version; no value for a tombstone, or for a key that does not exist.
