@@ -39,6 +39,7 @@
 //! While one lane is connected and another is reconnecting, a leader may
 //! send heartbeats but no appends. This has the same effect as lost appends, and is as short.
 
+mod call;
 mod hello;
 mod incoming;
 mod outgoing;

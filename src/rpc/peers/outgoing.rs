@@ -5,10 +5,10 @@ use std::{collections::BTreeMap, convert::Infallible, pin::pin, sync::Arc, time:
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
-use tonic::transport::{self, Channel};
 
 use super::{
-    ACCEPTED_AFTER, BACKOFF_MAX, BACKOFF_MIN, CONNECT_TIMEOUT, FAREWELL, KEEP_ALIVE, PeerSecurity,
+    ACCEPTED_AFTER, BACKOFF_MAX, BACKOFF_MIN, CONNECT_TIMEOUT, FAREWELL, PeerSecurity,
+    call::PeerConnection,
     hello,
     queue::{FrameQueue, queue},
     queue_limits, rejection,
@@ -20,9 +20,8 @@ use crate::{
     cluster::{ClusterView, Directory, PeerRejection, SIGN_OF_LIFE_INTERVAL, StatedOrigin},
     env::{
         Clock, GroupKind, Lane, Transport, movable,
-        task::{Tasks, select, spawn, timeout, watch},
+        task::{Tasks, select, timeout, watch},
     },
-    proto::peer::peer_client::PeerClient,
     tls::{self, Security},
     types::{Endpoint, NodeId, Scheme},
 };
@@ -275,7 +274,7 @@ impl LaneTask {
         let Some(url) = url else {
             return "its address is unknown".to_owned();
         };
-        let (channel, security) = match timeout(CONNECT_TIMEOUT, self.connect(url)).await {
+        let (connection, security) = match timeout(CONNECT_TIMEOUT, self.connect(url)).await {
             Ok(Ok(connected)) => connected,
             Ok(Err(reason)) => return reason,
             Err(_) => return format!("not connected within {CONNECT_TIMEOUT:?}"),
@@ -286,13 +285,12 @@ impl LaneTask {
         let (queue, batches) = queue(signed, queue_limits(self.lane));
         *self.queue.lock() = Some(queue);
         tracing::debug!(peer = self.to.0, lane = ?self.lane, endpoint = %url, "connected");
-        let mut peer = PeerClient::new(channel);
         let claim = directory.claim_about(self.to);
         let request = hello::request(batches, origin, claim, directory.stated_ids(self.to));
         let mut stream = pin!(async {
             select! {
                 biased;
-                ended = peer.deliver(request) => ended,
+                ended = connection.deliver(request) => ended,
                 never = self.send_signs_of_life(), if self.lane == Lane::Urgent => match never {},
             }
         });
@@ -309,7 +307,7 @@ impl LaneTask {
                 rejection,
                 is_signed || self.dialer.security.has_verified(security),
             ),
-            Err(status) => printable(status.message()),
+            Err(reason) => printable(&reason),
         }
     }
 
@@ -339,12 +337,11 @@ impl LaneTask {
 
     /// Connects with TLS if this node has certificates. A peer that has not published an encrypted URL yet may still
     /// run without them: during a rolling restart that introduces TLS.
-    async fn connect(&self, url: &Endpoint) -> Result<(Channel, Security), String> {
-        let with = |scheme| url.clone().with_scheme(scheme);
+    async fn connect(&self, url: &Endpoint) -> Result<(PeerConnection, Security), String> {
         let mut refused = None;
         if let Some(tls) = &self.dialer.security.tls {
-            match tls::connect(&with(Scheme::Https), Some(tls), configure).await {
-                Ok(channel) => return Ok((channel, Security::Tls)),
+            match PeerConnection::open(url, Some(tls)).await {
+                Ok(connection) => return Ok((connection, Security::Tls)),
                 Err(reason) => refused = Some(reason),
             }
         }
@@ -352,10 +349,7 @@ impl LaneTask {
             url.scheme == Scheme::Https || !self.dialer.directory.is_unencrypted_member(self.to);
         match refused.filter(|_| is_encrypted) {
             Some(reason) => Err(reason),
-            None => {
-                let channel = tls::connect(&with(Scheme::Http), None, configure).await?;
-                Ok((channel, Security::Plain))
-            }
+            None => Ok((PeerConnection::open(url, None).await?, Security::Plain)),
         }
     }
 }
@@ -364,24 +358,4 @@ impl LaneTask {
 fn printable(text: &str) -> String {
     let text = text.chars().filter(|char| !char.is_control());
     text.take(REASON_CHARS_MAX).collect()
-}
-
-/// Starts the tasks of a connection in the group of its lane, so that they change threads together.
-#[derive(Clone)]
-struct LaneExecutor;
-
-impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for LaneExecutor {
-    fn execute(&self, future: F) {
-        spawn(future);
-    }
-}
-
-fn configure(endpoint: transport::Endpoint) -> transport::Endpoint {
-    endpoint
-        .executor(LaneExecutor)
-        .connect_timeout(CONNECT_TIMEOUT)
-        .tcp_nodelay(true)
-        .http2_keep_alive_interval(KEEP_ALIVE)
-        .keep_alive_timeout(KEEP_ALIVE)
-        .keep_alive_while_idle(true)
 }

@@ -6,7 +6,10 @@ use std::{
 };
 
 use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
+};
 use tokio_rustls::client::TlsStream;
 use tonic::{
     codegen::{BoxFuture, Service, http::Uri},
@@ -25,6 +28,11 @@ const CONNECTION_WINDOW: u32 = 256 << 20;
 
 /// The number of late frames for cancelled calls after which a connection is closed. It counts for its whole life.
 const STREAM_ERRORS_MAX: usize = 1 << 16;
+
+/// A connection, plain or encrypted.
+pub trait AnyStream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> AnyStream for S {}
 
 /// Opens TCP connections to an endpoint and encrypts them.
 #[derive(Clone, Debug)]
@@ -71,6 +79,18 @@ pub async fn connect(
         }
     };
     channel.map_err(|error| explain_connection(&error, tls))
+}
+
+/// Opens a connection without a protocol, encrypted if there is `tls`. Errors: the cause in words.
+pub async fn connect_any(
+    endpoint: &Endpoint,
+    tls: Option<&TlsContext>,
+) -> Result<Box<dyn AnyStream>, String> {
+    let explain = |error: io::Error| explain_connection(&error, tls);
+    Ok(match tls {
+        Some(tls) => Box::new(connect_stream(endpoint, tls).await.map_err(explain)?),
+        None => Box::new(connect_socket(endpoint).await.map_err(explain)?),
+    })
 }
 
 /// Returns the cause of a failed connection that was opened with these certificates.

@@ -66,7 +66,7 @@ use tokio_rustls::{
     server::TlsStream,
 };
 
-pub use dial::{connect, connect_stream, explain_connection};
+pub use dial::{AnyStream, connect, connect_any, connect_stream, explain_connection};
 pub use expiry::expiry_of_file;
 pub use explain::{explain, explain_with};
 pub use fetch::{fetch, fetch_metrics};

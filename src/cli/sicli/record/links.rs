@@ -2,26 +2,19 @@
 
 use std::io;
 
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    net::TcpStream,
-};
+use tokio::net::TcpStream;
 
 use super::RecordArgs;
 use crate::{
     CommandError,
     common::Common,
     connect::load_tls,
-    tls::{TlsContext, connect_socket, connect_stream, explain_connection},
+    tls::{AnyStream, TlsContext, connect_any},
     types::{Endpoint, Scheme},
 };
 
 /// A connection to a client or to the server.
 pub(super) type ProxyStream = Box<dyn AnyStream>;
-
-pub(super) trait AnyStream: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<S: AsyncRead + AsyncWrite + Send + Unpin> AnyStream for S {}
 
 /// The server, and the certificates for both sides.
 pub(super) struct ProxyLinks {
@@ -66,12 +59,6 @@ impl ProxyLinks {
 
     /// Opens a connection to the server. Errors: the cause in words.
     pub async fn connect(&self) -> Result<ProxyStream, String> {
-        let connected = async {
-            Ok::<ProxyStream, io::Error>(match &self.to_server {
-                Some(tls) => Box::new(connect_stream(&self.server, tls).await?),
-                None => Box::new(connect_socket(&self.server).await?),
-            })
-        };
-        (connected.await).map_err(|error| explain_connection(&error, self.to_server.as_ref()))
+        connect_any(&self.server, self.to_server.as_ref()).await
     }
 }

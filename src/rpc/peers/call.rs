@@ -1,0 +1,178 @@
+//! The gRPC call that carries a lane, on an HTTP/2 connection of its own.
+//!
+//! A complete client passes each message through a task for the body, which also wakes itself, and one for the connection. That
+//! makes three polls, and a write has six such messages. Here one task takes the batches and drives the connection, in one poll.
+
+use std::{
+    future::poll_fn,
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll, Wake, Waker, ready},
+};
+
+use bytes::Bytes;
+use h2::{
+    Ping, PingPong, SendStream,
+    client::{Builder, Connection, ResponseFuture, SendRequest},
+};
+use hyper::header::{CONTENT_TYPE, HeaderValue, TE};
+use parking_lot::Mutex;
+use sisyphus_proto::framing;
+use tokio_stream::Stream;
+use tonic::{
+    Code, Request, Response, Status,
+    metadata::{GRPC_CONTENT_TYPE, MetadataMap},
+};
+
+use super::{BATCH_BYTES, KEEP_ALIVE, queue::Batches};
+use crate::{
+    env::task::{Tasks, select, sleep, timeout},
+    proto::peer::DeliverEnd,
+    tls::{self, AnyStream, TlsContext},
+    types::Endpoint,
+};
+
+/// The path of the method.
+const DELIVER: &str = "/sisyphus.peer.Peer/Deliver";
+
+/// The size of the largest response, in bytes. It is within the first flow-control window, which is never renewed.
+const RESPONSE_BYTES_MAX: usize = 32 << 10;
+
+type Driver = Connection<Box<dyn AnyStream>>;
+
+/// A connection to a peer, before its call.
+pub(super) struct PeerConnection {
+    sender: SendRequest<Bytes>,
+    driver: Driver,
+    authority: String,
+}
+
+/// The waker of a connection. It has no effect while the task is about to poll that connection anyway.
+#[derive(Default)]
+struct DriverWaker(Mutex<Option<Waker>>);
+
+impl Wake for DriverWaker {
+    fn wake(self: Arc<Self>) {
+        let task = self.0.lock().take();
+        task.into_iter().for_each(Waker::wake);
+    }
+}
+
+impl PeerConnection {
+    /// Connects, encrypted if there is `tls`. Errors: the cause in words.
+    pub async fn open(url: &Endpoint, tls: Option<&TlsContext>) -> Result<Self, String> {
+        let socket = tls::connect_any(url, tls).await?;
+        let handshake = Builder::new()
+            .enable_push(false)
+            .max_send_buffer_size(BATCH_BYTES)
+            .handshake(socket);
+        let (sender, driver) = handshake.await.map_err(explain)?;
+        Ok(PeerConnection {
+            sender,
+            driver,
+            authority: url.authority(),
+        })
+    }
+
+    /// Sends the batches until the peer responds. The connection ends with this future. Errors: the cause in words.
+    pub async fn deliver(
+        mut self,
+        request: Request<Batches>,
+    ) -> Result<Response<DeliverEnd>, String> {
+        let (metadata, _, batches) = request.into_parts();
+        let url = format!("http://{}{DELIVER}", self.authority);
+        let mut head = hyper::Request::post(url).body(()).map_err(explain)?;
+        let headers = head.headers_mut();
+        *headers = metadata.into_headers();
+        headers.insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
+        headers.insert(TE, HeaderValue::from_static("trailers"));
+        let (response, stream) = self.sender.send_request(head, false).map_err(explain)?;
+        let pings = self.driver.ping_pong().expect("nothing else sends pings");
+        let mut tasks = Tasks::default();
+        tasks.spawn(drive(self.driver, stream, batches));
+        select! {
+            biased;
+            ended = read_response(response) => ended,
+            reason = keep_alive(pings) => Err(reason),
+        }
+    }
+}
+
+/// Drives a connection until it ends, and sends the batches as long as their stream accepts them. The response has any error.
+async fn drive(mut driver: Driver, mut stream: SendStream<Bytes>, mut batches: Batches) {
+    let target = Arc::<DriverWaker>::default();
+    let (waker, mut is_sending) = (Waker::from(target.clone()), true);
+    let _ = poll_fn(|cx| {
+        *target.0.lock() = None;
+        is_sending = is_sending && poll_send(&mut stream, &mut batches, cx).is_pending();
+        *target.0.lock() = Some(cx.waker().clone());
+        Pin::new(&mut driver).poll(&mut Context::from_waker(&waker))
+    })
+    .await;
+}
+
+/// Passes batches on while the stream has room. Ready once the stream or the queue has ended.
+fn poll_send(
+    stream: &mut SendStream<Bytes>,
+    batches: &mut Batches,
+    cx: &mut Context<'_>,
+) -> Poll<()> {
+    loop {
+        stream.reserve_capacity(1);
+        while stream.capacity() == 0 {
+            let Some(Ok(_)) = ready!(stream.poll_capacity(cx)) else {
+                return Poll::Ready(());
+            };
+        }
+        let batch = ready!(Pin::new(&mut *batches).poll_next(cx));
+        let data = batch.as_ref().and_then(framing::encode);
+        if data.is_none_or(|data| stream.send_data(data, false).is_err()) {
+            return Poll::Ready(());
+        }
+    }
+}
+
+/// Sends pings until one fails. Returns the reason.
+async fn keep_alive(mut pings: PingPong) -> String {
+    loop {
+        sleep(KEEP_ALIVE).await;
+        match timeout(KEEP_ALIVE, pings.ping(Ping::opaque())).await {
+            Ok(Ok(_)) => {}
+            Ok(Err(error)) => return explain(error),
+            Err(_) => return format!("no answer to a ping within {KEEP_ALIVE:?}"),
+        }
+    }
+}
+
+/// Waits for the end of the call.
+async fn read_response(response: ResponseFuture) -> Result<Response<DeliverEnd>, String> {
+    let (head, mut body) = response.await.map_err(explain)?.into_parts();
+    let foreign = || {
+        format!(
+            "the answer ({}) is not that of a member: check its peer URL",
+            head.status
+        )
+    };
+    let check = |status: Status| match status.code() {
+        Code::Ok => Ok(()),
+        _ => Err(status.message().to_owned()),
+    };
+    Status::from_header_map(&head.headers).map_or(Ok(()), check)?;
+    let mut data = Vec::new();
+    while let Some(piece) = body.data().await {
+        data.extend_from_slice(&piece.map_err(explain)?);
+        if data.len() > RESPONSE_BYTES_MAX {
+            return Err(foreign());
+        }
+    }
+    let trailers = body.trailers().await.map_err(explain)?;
+    let status = trailers.as_ref().and_then(Status::from_header_map);
+    check(status.ok_or_else(foreign)?)?;
+    let mut response = Response::new(framing::decode(&data).ok_or_else(foreign)?);
+    *response.metadata_mut() = MetadataMap::from_headers(head.headers);
+    Ok(response)
+}
+
+fn explain(error: impl std::error::Error + 'static) -> String {
+    tls::explain(&error)
+}
