@@ -4,7 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
@@ -184,6 +184,8 @@ pub(super) struct StatusCell {
     leaderless_since_us: Arc<AtomicU64>,
     /// The log time less the time of the node's clock, in microseconds. It wraps around.
     log_offset_us: Arc<AtomicU64>,
+    /// True while a read needs neither a read index nor further entries.
+    is_current: Arc<AtomicBool>,
     /// The data with which the cluster began, as far as the node knew at its start.
     pub(super) origin: ClusterOrigin,
 }
@@ -219,6 +221,16 @@ impl StatusCell {
     /// The other members as this node has seen them as a leader.
     pub(super) fn followers(&self) -> MutexGuard<'_, BTreeMap<NodeId, FollowerStatus>> {
         self.followers.lock()
+    }
+
+    /// Publishes whether the state is known to have all committed entries, without a question to any other node.
+    pub(super) fn set_current(&self, is_current: bool) {
+        self.is_current.store(is_current, Ordering::SeqCst);
+    }
+
+    /// Returns true if the state is known to have all committed entries, as long as the replica runs.
+    pub(super) fn is_current(&self) -> bool {
+        self.is_current.load(Ordering::SeqCst)
     }
 
     /// Publishes the clock of the log time.

@@ -179,8 +179,6 @@ impl WatchSession {
                 }
                 is_ready = self.cursors.ready() => match is_ready {
                     true => {
-                        // The stream collects the events of the other tasks that are ready.
-                        yield_now().await;
                         self.cursors.begin_round();
                         self.deliver().await
                     }

@@ -118,6 +118,17 @@ impl RaftGroup {
         applied.is_some_and(|applied| applied.at.term == self.raft.term())
     }
 
+    /// Returns true if this replica leads, is a quorum by itself, and has applied all that is committed. No other one can commit
+    /// anything before this one has sent it a new membership.
+    pub fn is_current_alone(&self) -> bool {
+        let is_alone = self
+            .raft
+            .membership()
+            .has_quorum(|id| id == self.outbox.node);
+        let leads = is_alone && self.is_leader() && self.follows_current_leader();
+        leads && self.applied() == self.raft.commit()
+    }
+
     /// Returns the last entry that reads can rely on. Raft does not know that the state machine was replaced by an
     /// empty one.
     pub fn applied(&self) -> Index {

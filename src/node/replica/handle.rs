@@ -12,7 +12,7 @@ use super::{applied_log::AppliedEntries, inbox::Inbox, inputs::LocalRequest};
 use crate::{
     cluster::Roster,
     env::{
-        Clock,
+        Clock, rare,
         task::{Sender, oneshot, watch},
     },
     machine::{Reader, ShardLeader, Snapshot},
@@ -104,8 +104,13 @@ impl Shard {
         self.ask(request, interrupted).await
     }
 
-    /// Waits until the replica has applied every write that was acknowledged before the call.
+    /// Waits until the replica has applied every write that was acknowledged before the call. An idle sole voter has, and the
+    /// read then stays on the thread of its connection.
     pub async fn catch_up(&self) -> Result<(), RequestError> {
+        if self.board.is_current() && !self.requests.is_closed() {
+            rare::probe("a sole voter served a read without its replica loop");
+            return self.failure.check();
+        }
         let busy = || RequestError::Unavailable("too many reads".into());
         self.ask(|waiter| LocalRequest::Read { waiter }, busy).await
     }

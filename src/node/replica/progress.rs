@@ -36,8 +36,10 @@ impl ProgressReports {
         }
     }
 
-    /// Reports changes of leadership, membership and commit index to the observer.
+    /// Reports changes of leadership, membership and commit index to the observer and to reads. It precedes the output of Raft,
+    /// by which anyone else learns of them.
     pub fn observe(&mut self, group: &RaftGroup) {
+        self.board.set_current(group.is_current_alone());
         let RaftGroup { raft, outbox, .. } = group;
         let (term, commit) = (raft.term(), raft.commit());
         if group.is_leader() && self.seen.0 != term {

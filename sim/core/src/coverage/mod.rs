@@ -83,6 +83,7 @@ pub const PROBES: &[&str] = &[
     "a sparse value file was chosen to be emptied",
     "a list was read from a hot range",
     "a list of the past was read from a later hot range",
+    "a sole voter served a read without its replica loop",
     "previous values divided a page of events",
     "a watch read its events from the store",
     "the count of a range followed from an earlier one",
