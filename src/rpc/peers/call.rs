@@ -176,3 +176,66 @@ async fn read_response(response: ResponseFuture) -> Result<Response<DeliverEnd>,
 fn explain(error: impl std::error::Error + 'static) -> String {
     tls::explain(&error)
 }
+
+#[cfg(test)]
+mod tests {
+    use hyper::{HeaderMap, StatusCode};
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::{env::Lane, queue::queue, queue_limits};
+
+    /// Returns the reason for which a call ends that `answer` responds to.
+    async fn end_of_call(answer: impl AsyncFnOnce(tokio::net::TcpStream)) -> String {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = listener.local_addr().unwrap().to_string().parse().unwrap();
+        let connection = PeerConnection::open(&url, None).await.unwrap();
+        let (_queue, batches) = queue(Default::default(), queue_limits(Lane::Urgent));
+        let (socket, _) = listener.accept().await.unwrap();
+        let call = connection.deliver(Request::new(batches));
+        tokio::join!(call, answer(socket)).0.unwrap_err()
+    }
+
+    async fn end_after(status: StatusCode, headers: HeaderMap, body: Bytes) -> String {
+        end_of_call(async |socket| {
+            let mut connection = h2::server::handshake(socket).await.unwrap();
+            let (_, mut respond) = connection.accept().await.unwrap().unwrap();
+            let mut response = hyper::Response::new(());
+            (*response.status_mut(), *response.headers_mut()) = (status, headers);
+            let mut stream = respond.send_response(response, body.is_empty()).unwrap();
+            if !body.is_empty() {
+                stream.send_data(body, true).unwrap();
+            }
+            drop((respond, stream));
+            while let Some(Ok(_)) = connection.accept().await {}
+        })
+        .await
+    }
+
+    #[tokio::test]
+    async fn a_refusal_keeps_its_reason() {
+        let mut headers = HeaderMap::new();
+        let refusal = Status::failed_precondition("another cluster: für 7");
+        refusal.add_header(&mut headers).unwrap();
+        let reason = end_after(StatusCode::OK, headers, Bytes::new()).await;
+        assert_eq!(reason, "another cluster: für 7");
+    }
+
+    #[tokio::test]
+    async fn the_answer_of_a_web_server_ends_the_call_whatever_its_size() {
+        for bytes in [0, 100, 1 << 20] {
+            let page = vec![b'x'; bytes].into();
+            let reason = end_after(StatusCode::NOT_FOUND, HeaderMap::new(), page).await;
+            assert!(reason.contains("(404 Not Found)"), "{bytes}: {reason}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_peer_that_only_reads_is_given_up() {
+        let read_all = async |mut socket| {
+            let _ = tokio::io::copy(&mut socket, &mut tokio::io::sink()).await;
+        };
+        let reason = end_of_call(read_all).await;
+        assert!(reason.starts_with("no answer to a ping"), "{reason}");
+    }
+}
