@@ -1,6 +1,7 @@
 //! Tests of the events in memory.
 
 use super::*;
+use crate::kv::cursor::Change;
 use crate::machine::RangeEnd;
 
 fn deletions(keys: &[&'static str]) -> TxnOverlay {
