@@ -4,7 +4,9 @@
 //! makes three polls, and a write has six such messages. Here one task takes the batches and drives the connection, in one poll.
 
 use std::{
+    fmt::Display,
     future::poll_fn,
+    io::{self, ErrorKind},
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, Wake, Waker, ready},
@@ -81,7 +83,8 @@ impl PeerConnection {
     ) -> Result<Response<DeliverEnd>, String> {
         let (metadata, _, batches) = request.into_parts();
         let url = format!("http://{}{DELIVER}", self.authority);
-        let mut head = hyper::Request::post(url).body(()).map_err(explain)?;
+        let head = hyper::Request::post(url).body(());
+        let mut head = head.map_err(|error| error.to_string())?;
         let headers = head.headers_mut();
         *headers = metadata.into_headers();
         headers.insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
@@ -147,14 +150,10 @@ async fn keep_alive(mut pings: PingPong) -> String {
 /// Waits for the end of the call.
 async fn read_response(response: ResponseFuture) -> Result<Response<DeliverEnd>, String> {
     let (head, mut body) = response.await.map_err(explain)?.into_parts();
-    let foreign = || {
-        format!(
-            "the answer ({}) is not that of a member: check its peer URL",
-            head.status
-        )
-    };
+    let foreign = || foreign_answer(head.status);
     let check = |status: Status| match status.code() {
         Code::Ok => Ok(()),
+        Code::Unimplemented => Err(foreign_answer("a client port")),
         _ => Err(status.message().to_owned()),
     };
     Status::from_header_map(&head.headers).map_or(Ok(()), check)?;
@@ -173,20 +172,33 @@ async fn read_response(response: ResponseFuture) -> Result<Response<DeliverEnd>,
     Ok(response)
 }
 
-fn explain(error: impl std::error::Error + 'static) -> String {
-    tls::explain(&error)
+/// Returns the reason for giving up a port that answers in this way.
+fn foreign_answer(kind: impl Display) -> String {
+    format!("the answer is not that of a member's peer port ({kind}): check its peer URL")
+}
+
+/// Returns the cause of a connection's end.
+fn explain(error: h2::Error) -> String {
+    match error.get_io().map(io::Error::kind) {
+        Some(ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe) => "closed by the peer".to_owned(),
+        None if error.is_library() && error.is_go_away() => foreign_answer("no valid HTTP/2"),
+        _ => error.to_string(),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use hyper::{HeaderMap, StatusCode};
-    use tokio::net::TcpListener;
+    use tokio::{
+        io::AsyncWriteExt,
+        net::{TcpListener, TcpStream},
+    };
 
     use super::*;
     use crate::{env::Lane, queue::queue, queue_limits};
 
     /// Returns the reason for which a call ends that `answer` responds to.
-    async fn end_of_call(answer: impl AsyncFnOnce(tokio::net::TcpStream)) -> String {
+    async fn end_of_call(answer: impl AsyncFnOnce(TcpStream)) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = listener.local_addr().unwrap().to_string().parse().unwrap();
         let connection = PeerConnection::open(&url, None).await.unwrap();
@@ -194,6 +206,10 @@ mod tests {
         let (socket, _) = listener.accept().await.unwrap();
         let call = connection.deliver(Request::new(batches));
         tokio::join!(call, answer(socket)).0.unwrap_err()
+    }
+
+    async fn read_all(mut socket: TcpStream) {
+        let _ = tokio::io::copy(&mut socket, &mut tokio::io::sink()).await;
     }
 
     async fn end_after(status: StatusCode, headers: HeaderMap, body: Bytes) -> String {
@@ -231,10 +247,22 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_peer_that_only_reads_is_given_up() {
-        let read_all = async |mut socket| {
-            let _ = tokio::io::copy(&mut socket, &mut tokio::io::sink()).await;
+    async fn a_port_with_http1_or_for_clients_is_named() {
+        let refuse = async |mut socket: TcpStream| {
+            let response = b"HTTP/1.1 400 Bad Request\r\n\r\n";
+            socket.write_all(response).await.unwrap();
+            read_all(socket).await;
         };
+        assert_eq!(end_of_call(refuse).await, foreign_answer("no valid HTTP/2"));
+
+        let mut headers = HeaderMap::new();
+        Status::unimplemented("").add_header(&mut headers).unwrap();
+        let reason = end_after(StatusCode::OK, headers, Bytes::new()).await;
+        assert_eq!(reason, foreign_answer("a client port"));
+    }
+
+    #[tokio::test]
+    async fn a_peer_that_only_reads_is_given_up() {
         let reason = end_of_call(read_all).await;
         assert!(reason.starts_with("no answer to a ping"), "{reason}");
     }

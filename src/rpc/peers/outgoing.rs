@@ -277,7 +277,7 @@ impl LaneTask {
         let (connection, security) = match timeout(CONNECT_TIMEOUT, self.connect(url)).await {
             Ok(Ok(connected)) => connected,
             Ok(Err(reason)) => return reason,
-            Err(_) => return format!("not connected within {CONNECT_TIMEOUT:?}"),
+            Err(_) => return format!("no answer within {CONNECT_TIMEOUT:?}"),
         };
         let directory = &self.dialer.directory;
         let hello = directory.hello(self.to);
