@@ -308,9 +308,16 @@ fn a_list_of_the_past_reads_only_the_keys_that_have_changed_and_displaces_nothin
         machine.flush().await;
         assert!(list(0).await > 10);
         assert!(list(past).await > 10);
-        let blocks = list(recent).await;
-        assert!((1..=4).contains(&blocks), "{blocks}");
+        assert_eq!(list(recent).await, 0, "the events have both versions");
         assert_eq!(list(0).await, 0);
+
+        machine.put(300..17_000).await;
+        let without_events = reader.revision();
+        machine.put(7..8).await;
+        machine.flush().await;
+        assert!(list(0).await > 10);
+        let blocks = list(without_events).await;
+        assert!((1..=4).contains(&blocks), "{blocks}");
     });
 }
 
