@@ -222,7 +222,6 @@ mod tests {
             if !body.is_empty() {
                 stream.send_data(body, true).unwrap();
             }
-            drop((respond, stream));
             while let Some(Ok(_)) = connection.accept().await {}
         })
         .await
